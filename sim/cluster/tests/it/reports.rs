@@ -61,6 +61,32 @@ mod failing_tests {
             let variables = || ["RUST_LOG", "REGION", "ZONE"].map(|name| std::env::var(name).unwrap_or_default());
             panic!("{:?}", cluster.client("b", variables).blocking_wait().unwrap());
         }
+        fn fails_without_logs(cluster, _a) { assert!(std::env::var("RUST_LOG").is_ok()) }
+        fn logs_much(cluster, a) {
+            let history = History::new(Model::Register);
+            history.write("k", "v170").ok(());
+            let write = history.write("k", "v17");
+            let log = || {
+                let print = |line: &str| {
+                    let now = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap();
+                    println!("\x1b[2m00:00:{:02}.{:06}Z\x1b[0m {line}", now.as_secs() % 60, now.subsec_micros());
+                };
+                print("INFO epoch=1");
+                print("DEBUG keeps v17");
+                std::fs::write("/first", b"\0\x03v17A").unwrap();
+                std::fs::write("/second", b"\0\x04v170").unwrap();
+                std::thread::sleep(2 * SECOND);
+                (1..=4).for_each(|epoch| print(&format!("INFO epoch={epoch}")));
+                (0..300).for_each(|attempt| print(&format!("WARN timeout attempt={attempt}")));
+                ('a'..='z').for_each(|one| ('a'..='d').for_each(|other| print(&format!("DEBUG step {one}{other}"))));
+            };
+            let logger = cluster.client("logger", log);
+            std::thread::sleep(SECOND);
+            write.ok(());
+            let _bridge = cluster.bridge(&[a, cluster.node("b", serve), cluster.node("c", serve)]);
+            logger.blocking_wait().unwrap();
+            history.read("k").ok(Some("v170"));
+        }
         fn boots_twice(cluster, a) { cluster.boot(a) }
         fn kills_twice(cluster, a) { _ = [cluster.kill(a), cluster.kill(a)] }
         fn repeats_a_name(cluster, a) { cluster.node(a.name(), serve); }
@@ -303,15 +329,37 @@ fn rust_log_reaches_the_nodes_and_is_saved_with_the_run() {
     let report = failure_of("shows_its_variables", &variables);
     assert_contains(&report, &[r#"["app=debug", "north", ""]"#, "  RUST_LOG=app=debug ", "needs REGION"]);
 
-    // Another value has no effect on the replay.
+    // A replay takes another value, but a command that needs the saved run does not.
+    let with_logs = |command: &str, code| {
+        let mut dst = Command::new(env::var_os("DST").unwrap_or("dst".into()));
+        dst.args(command.split(' ')).args(replay_arguments(&report).split(' ')).current_dir("../..");
+        output(dst.env("REGION", "north").env("RUST_LOG", "trace"), code)
+    };
+    assert_contains(&with_logs("replay", BUG_FOUND), &[r#"["trace", "#, "another run, which still fails"]);
+    assert_contains(&with_logs("explain --text", SUCCESS), &[r#"["trace", "#, "  RUST_LOG=trace "]);
+    let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/shows_its_variables.toml");
+    let kept = with_logs(&format!("replay --keep {file} --max-runs 0 --force"), BUG_FOUND);
+    assert_contains(&kept, &[r#"["app=debug", "#, "RUST_LOG is ignored"]);
+}
+
+#[test]
+fn a_failure_that_other_logs_remove_is_no_pass() {
+    let report = failure_of("fails_without_logs", &[]);
     let mut replay = Command::new(env::var_os("DST").unwrap_or("dst".into()));
     replay.arg("replay").args(replay_arguments(&report).split(' ')).current_dir("../..");
-    let replayed = output(replay.env("REGION", "north").env("RUST_LOG", "trace"), BUG_FOUND);
-    assert_contains(
-        &replayed,
-        &[r#"["app=debug", "#, "RUST_LOG is ignored, since this run was saved with `app=debug`"],
-    );
-    assert!(!replayed.contains("NOT THE SAME RUN"), "{replayed}");
+    assert_contains(&output(replay.env("RUST_LOG", "debug"), INCONCLUSIVE), &["NOT THE SAME FAILURE"]);
+}
+
+#[test]
+fn the_narrative_has_each_new_line_and_verbose_ones_displace_none() {
+    let narrative = narrative_of("logs_much");
+    let parts = ["DEBUG keeps v17", "prints to stdout: INFO epoch=2", "INFO epoch=3", "INFO epoch=4", "attempt=299"];
+    assert_contains(&narrative, &parts);
+    assert_contains(&narrative, &["} via ", "succeeds; this is the missed write"]);
+    assert!(!narrative.contains("epoch=1") && narrative.matches("attempt=").count() == 2, "{narrative}");
+    // The byte after the value is a letter, and a longer value is another one.
+    let with_value = Vec::from_iter(narrative.lines().filter(|line| line.contains("it contains `v17`")));
+    assert!(matches!(with_value[..], [line] if line.contains("first") && !line.contains("similar")), "{narrative}");
 }
 
 #[test]

@@ -14,6 +14,9 @@
 
 use std::io::{self, ErrorKind};
 use std::path::{Component, Path};
+use std::rc::Rc;
+
+use serde::Serialize;
 
 use super::fs;
 pub use crate::base::DiskState;
@@ -189,4 +192,27 @@ pub fn of_role(role: &str) -> Vec<NodeId> {
 pub fn peers_of(id: NodeId) -> Vec<NodeId> {
     let home = world::with(|world| world.node(id).home());
     home.nodes()
+}
+
+/// Shows a part of this node's state to whoever debugs a run. `dst replay --break-at` prints it, and the page of
+/// `dst explain` compares it between the nodes at any moment.
+///
+/// ```
+/// # use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
+/// # fn boot() {
+/// let entries = Rc::new(RefCell::new(BTreeMap::<String, u64>::new()));
+/// seedbed::node::expose("entries", &entries, RefCell::clone);
+/// # }
+/// ```
+///
+/// `view` turns the source into the value to show, whose fields or entries become rows. A sweep never calls it. If a
+/// command asks for the state, it is called between two polls, and it must only read. If it panics, as it does when a
+/// `RefCell` is borrowed across an `await`, that value is skipped.
+///
+/// The value is shown until the source is dropped, the node goes down, or another gets its name. On a real node, this
+/// function does nothing.
+#[cfg_attr(seedbed_real, allow(unused_variables, reason = "nothing reads the state of a real node"))]
+pub fn expose<T: 'static, S: Serialize + 'static>(name: &'static str, source: &Rc<T>, view: fn(&T) -> S) {
+    #[cfg(not(seedbed_real))]
+    world::expose(name, source, view);
 }

@@ -19,6 +19,8 @@ pub struct EventKind {
     pub doc: &'static str,
     /// The names of the event's fields.
     pub fields: &'static [&'static str],
+    /// The field that the declaration names after `by`, if any.
+    pub key: Option<&'static str>,
     /// The types of the fields, as they are written in Rust.
     pub types: &'static [&'static str],
     /// For each field, a function that makes samples of its type.
@@ -65,9 +67,20 @@ pub(crate) fn dense_id(kind: &'static EventKind) -> usize {
 /// }
 /// # fn main() {}
 /// ```
+///
+/// If a node reports an event for each of several partitions, shards or keys, name that field after `by`. The page of
+/// `dst explain` then compares the nodes for each of its values, and a node can have another role for each.
+///
+/// ```
+/// seedbed::event! {
+///     /// A broker has taken over a partition.
+///     "log.became_leader" by partition => pub struct BecameLeader { pub partition: u32, pub epoch: u64 }
+/// }
+/// # fn main() {}
+/// ```
 #[macro_export]
 macro_rules! event {
-    ($($(#[$($attribute:tt)*])* $name:literal => $vis:vis struct $type:ident {
+    ($($(#[$($attribute:tt)*])* $name:literal $(by $key:ident)? => $vis:vis struct $type:ident {
         $($(#[$field_meta:meta])* $field_vis:vis $field:ident : $field_type:ty),* $(,)?
     })+) => {$(
         $(#[$($attribute)*])*
@@ -98,6 +111,7 @@ macro_rules! event {
                     name: $name,
                     doc: concat!($($crate::doc_line!($($attribute)*)),*),
                     fields: &[$(stringify!($field)),*],
+                    key: <[&str]>::first(&[$(stringify!($key))?]).copied(),
                     types: &[$(stringify!($field_type)),*],
                     samples: &[$(|| {
                         #[allow(unused_imports, reason = "only one of them applies")]
@@ -107,6 +121,8 @@ macro_rules! event {
                     }),*],
                     module: module_path!(),
                 };
+                // The key must be a field.
+                $(let _ = |event: &$type| _ = &event.$key;)?
                 &KIND
             }
         }

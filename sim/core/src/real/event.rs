@@ -26,7 +26,7 @@ pub fn note_of<N: 'static>(_: GroupId, _: N) {}
 /// Declares event types, with the same syntax as in the simulator.
 #[macro_export]
 macro_rules! event {
-    ($($(#[$attribute:meta])* $name:literal => $vis:vis struct $type:ident { $($fields:tt)* })+) => {$(
+    ($($(#[$attribute:meta])* $name:literal $(by $key:ident)? => $vis:vis struct $type:ident { $($fields:tt)* })+) => {$(
         $(#[$attribute])*
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         $vis struct $type { $($fields)* }

@@ -13,5 +13,5 @@ pub use crate::base::data::{Data, Fields, Name, Named};
 pub(crate) use causes::{Causes, RecordId};
 pub use payload::{Down, Event, Fault, FaultClass, Goroutines, Message, OutputStream, Payload, Preemption, Task};
 pub use record::{Kind, Record, Recorder, Sink};
-pub use segment::Segment;
+pub use segment::{Segment, is_binary};
 pub use unsynced::Unsynced;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::segment::Segment;
+use super::segment::{Segment, is_binary};
 use super::unsynced::Unsynced;
 use super::wire::{self, StaticName};
 use crate::base::data::Data;
@@ -48,7 +48,8 @@ pub enum Payload {
     Written {
         /// The inode number of the file. It is unique on the node until its disk is lost.
         inode: u64,
-        /// The printable parts of the data, each on a line. Those of a large write are truncated.
+        /// The printable parts of the data, each followed by a line feed or, in binary data, by a NUL. Those of a large
+        /// write are truncated.
         text: String,
     },
     /// A disk operation discarded all data of a file: it truncated the file, or removed or replaced its last name.
@@ -58,6 +59,8 @@ pub enum Payload {
     },
     /// The system reported an event.
     Event(Box<Event>),
+    /// A value that the node exposes has changed. A long one is truncated.
+    State(Box<Event>),
     /// A client invoked an operation.
     Invocation {
         /// The [kind](crate::api::history::Op::kind) of the operation.
@@ -190,6 +193,8 @@ pub struct Event {
     pub name: String,
     /// The group that the event is about, or `None` for the node's home group.
     pub group: Option<String>,
+    /// The field that says which partition, shard or the like the event is about, if its type declares one.
+    pub key: Option<String>,
     /// A struct with the fields of the event.
     #[serde(with = "wire::data")]
     pub data: Data,
@@ -274,7 +279,8 @@ impl Payload {
         const SHORTEST_PART: usize = 3;
         const MAX_BYTES: usize = 16 << 10;
         let parts = data.split(|byte| !matches!(byte, b' '..=b'~')).filter(|part| part.len() >= SHORTEST_PART);
-        let bytes = parts.flat_map(|part| part.iter().chain(b"\n"));
+        let end = if is_binary(data) { b"\0" } else { b"\n" };
+        let bytes = parts.flat_map(|part| part.iter().chain(end));
         Payload::Written { inode, text: bytes.take(MAX_BYTES).copied().map(char::from).collect() }
     }
 
@@ -294,7 +300,7 @@ impl Payload {
                 secrets.mask(text)
             }
             Payload::Preemption(preemption) => secrets.mask(&mut preemption.thread),
-            Payload::Event(event) => event.data.rewrite(&mut mask_data),
+            Payload::Event(event) | Payload::State(event) => event.data.rewrite(&mut mask_data),
             Payload::Message(message) => {
                 secrets.mask(&mut message.content);
                 if let Some(data) = &mut message.data {

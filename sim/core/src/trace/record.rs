@@ -47,12 +47,14 @@ pub enum Kind {
     /// A thread was preempted at a breakpoint or system call, or resumed after another kind of preemption during which
     /// other threads of its program ran. Recorded only on request.
     Preempt,
+    /// A poll has changed a value that its node [exposes](crate::api::node::expose). Recorded only on request.
+    State,
 }
 
 impl Kind {
     /// All kinds, in the order in which help texts list them.
     #[doc(hidden)]
-    pub const ALL: [Kind; 16] = [
+    pub const ALL: [Kind; 17] = [
         Kind::Phase,
         Kind::Node,
         Kind::Fault,
@@ -69,6 +71,7 @@ impl Kind {
         Kind::Timer,
         Kind::Syscall,
         Kind::Preempt,
+        Kind::State,
     ];
 
     /// Returns the name of the kind, as used in traces and command-line options.
@@ -90,7 +93,13 @@ impl Kind {
             Kind::Timer => "timer",
             Kind::Syscall => "syscall",
             Kind::Preempt => "preempt",
+            Kind::State => "state",
         }
+    }
+
+    /// Whether a trace has this kind unless others are selected.
+    pub fn is_default(self) -> bool {
+        !matches!(self, Kind::Poll | Kind::Timer | Kind::Syscall | Kind::Preempt | Kind::State)
     }
 }
 
@@ -158,7 +167,7 @@ pub type Sink = Box<dyn FnMut(Record) + Send>;
 
 /// Passes the records of a run to a sink, after filtering them. Recording does not affect the digest.
 pub struct Recorder {
-    kinds: u16,
+    kinds: u32,
     sink: Sink,
     payloads: bool,
     acks: bool,
@@ -176,9 +185,8 @@ impl std::fmt::Debug for Recorder {
 }
 
 impl Recorder {
-    /// Records everything except polls, timers, system calls and preemptions.
+    /// Records everything except polls, timers, system calls, preemptions and states.
     pub fn new(sink: Sink) -> Recorder {
-        let happens = |kind: &Kind| !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall | Kind::Preempt);
         let recorder = Recorder {
             kinds: 0,
             sink,
@@ -188,12 +196,12 @@ impl Recorder {
             next_message: NonZeroU32::MIN,
             names: Vec::new(),
         };
-        recorder.only(Kind::ALL.into_iter().filter(happens))
+        recorder.only(Kind::ALL.into_iter().filter(|kind| kind.is_default()))
     }
 
     /// Records only these kinds.
     pub fn only(mut self, kinds: impl IntoIterator<Item = Kind>) -> Recorder {
-        self.kinds = kinds.into_iter().fold(0, |mask, kind| mask | 1 << kind as u16);
+        self.kinds = kinds.into_iter().fold(0, |mask, kind| mask | 1 << kind as u32);
         self
     }
 
@@ -232,7 +240,7 @@ impl Recorder {
     /// Whether records of this kind are recorded.
     #[inline]
     pub fn wants(&self, kind: Kind) -> bool {
-        self.kinds & 1 << kind as u16 != 0
+        self.kinds & 1 << kind as u32 != 0
     }
 
     pub(crate) fn wants_payloads(&self) -> bool {

@@ -14,6 +14,8 @@ pub(crate) const ACK: u8 = 0x10;
 
 /// The number of bytes that a line shows.
 const EXCERPT: usize = 64;
+/// The length up to which it has the value of each byte.
+const SHORT: usize = 48;
 
 /// The header of a TCP segment. The ports are in the enclosing [`Message`](super::Message).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,8 +85,18 @@ impl Segment {
     }
 }
 
-/// The first bytes in quotes, with a dot for each that is neither printable nor the end of a line.
+/// Whether some bytes have a control character that text does not have.
+#[doc(hidden)]
+pub fn is_binary(data: &[u8]) -> bool {
+    data.iter().any(|byte| *byte < b'\t')
+}
+
+/// The first bytes in quotes, with a dot for each that is neither printable nor the end of a line. Short binary data
+/// has those in hexadecimal.
 pub(crate) fn excerpt(data: &[u8]) -> String {
+    if data.len() <= SHORT && is_binary(data) {
+        return format!("\"{}\"", data.escape_ascii());
+    }
     let shown = |byte: &u8| if matches!(byte, b' '..=b'~' | b'\r' | b'\n') { char::from(*byte) } else { '.' };
     let text: String = data.iter().take(EXCERPT).map(shown).collect();
     format!("{text:?}{}", if data.len() > EXCERPT { "…" } else { "" })

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::profile::{self, Consumer};
 use super::progress::{self, Work};
-use super::{World, context, interception, panics, waker, with};
+use super::{World, context, exposed, interception, panics, waker, with};
 use crate::base::{Failure, FailureKind, NodeId};
 use crate::devices::net::MessageId;
 use crate::kernel::{BoxFuture, Current, DeferredDrop, Step, Stop, TaskId};
@@ -49,6 +49,7 @@ pub fn run_to(horizon: u64) -> Stop {
 }
 
 fn drive() -> Stop {
+    let records_states = with(|world| world.kernel.shows(Kind::State));
     let mut polled = None;
     loop {
         match with(|world| world.next(polled.take())) {
@@ -56,6 +57,9 @@ fn drive() -> Stop {
                 progress::switch_to(Work::UnderTest);
                 let done = future.as_mut().poll(&mut Context::from_waker(&waker)).is_ready();
                 polled = Some((future, done));
+                if records_states {
+                    exposed::record_changes();
+                }
             }
             Next::Wake(waker) => waker.wake(),
             Next::Deliver(message) => {

@@ -15,13 +15,14 @@ use crate::trace::{self, Data, Kind, Payload};
 struct Shown {
     text: String,
     data: Data,
+    key: Option<&'static str>,
 }
 
 impl Shown {
     /// `None` unless a recorder shows events. This calls code under test, so the world must be released.
     #[inline]
-    fn of(event: &dyn AnyEvent) -> Option<Box<Shown>> {
-        format_if_shown(Kind::Event, event).map(|text| Box::new(Shown { text, data: event.data() }))
+    fn of(event: &dyn AnyEvent, key: Option<&'static str>) -> Option<Box<Shown>> {
+        format_if_shown(Kind::Event, event).map(|text| Box::new(Shown { text, data: event.data(), key }))
     }
 }
 
@@ -71,13 +72,21 @@ impl World {
     }
 
     #[cold]
-    fn trace_event(&mut self, node: NodeId, group: GroupId, name: &str, Shown { text, data }: Shown) {
+    fn trace_event(&mut self, node: NodeId, group: GroupId, name: &str, Shown { text, data, key }: Shown) {
         self.record_with(node, Kind::Event, |world| {
             let is_home = world.nodes[node.index()].home() == group;
             let group = (!is_home).then(|| world.group_name(group).to_owned());
             let of = group.as_ref().map_or(String::new(), |group| format!(" of {group}"));
             let text = format!("{name}{of} {}", world.show(&text)).trim_end().to_owned();
-            (text, Payload::Event(Box::new(trace::Event { name: name.to_owned(), group, data })))
+            (
+                text,
+                Payload::Event(Box::new(trace::Event {
+                    name: name.to_owned(),
+                    group,
+                    key: key.map(str::to_owned),
+                    data,
+                })),
+            )
         });
     }
 
@@ -159,7 +168,7 @@ pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
 /// Reports an event of the running node. Does nothing outside of a simulation.
 pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &dyn AnyEvent) {
     let hash = event.hashed();
-    let shown = Shown::of(event);
+    let shown = Shown::of(event, kind.key);
     let observed = try_with(|world| {
         let moment = world.next_observation(group)?;
         world.record_event(kind, &moment, hash, shown);
@@ -177,7 +186,7 @@ pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &
 /// As [`observe`], for an event without a type.
 pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
     let hash = event.hashed();
-    let shown = Shown::of(event);
+    let shown = Shown::of(event, None);
     let observed = try_with(|world| {
         let moment = world.next_observation(None)?;
         *world.probes.named_events.entry(name.to_owned()).or_default() += 1;
@@ -193,7 +202,7 @@ pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
 /// Reports an event of the simulator about `node`: a boot or a crash.
 pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
     let hash = event.hashed();
-    let shown = Shown::of(event);
+    let shown = Shown::of(event, None);
     let found = with(|world| {
         let moment = world.moment(node, None);
         world.record_event(E::kind(), &moment, hash, shown);

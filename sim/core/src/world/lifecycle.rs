@@ -37,6 +37,7 @@ impl World {
         self.kernel.hash(Tag::Kill, u64::from(id.0), u64::from(incarnation));
         let owner = self.kernel.stop_cpu(id);
         self.kernel.deferred_drops.extend(node.locals.drain(..).map(|(_, value)| DeferredDrop::Local(owner, value)));
+        node.exposed.clear();
         for waker in node.sockets.close() {
             self.kernel.discard(Some(waker));
         }

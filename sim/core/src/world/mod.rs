@@ -14,6 +14,7 @@
 //! | `addresses` | the addresses of nodes, and the faults of their name servers |
 //! | `lingering` | the delays that persist after the end of their fault |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
+//! | `exposed` | the state that nodes show to a debugger |
 //! | `occurrences`, `interception` | what triggers see besides events, and the faults that act on one message |
 //! | `outputs` | the messages and results after which crash states are taken |
 //! | `host` | what programs have used of the host |
@@ -48,6 +49,7 @@ mod disk_error;
 mod disks;
 mod drive;
 mod events;
+mod exposed;
 mod failures;
 pub mod fatal;
 mod firewall;
@@ -80,6 +82,8 @@ pub(crate) use disks::{DataChange, announce_disk_change};
 pub use drive::{drop_deferred, run_to};
 pub use events::subscribe_by_name;
 pub(crate) use events::{format_if_shown, note, observe, observe_named, subscribe, subscribe_to_notes};
+pub(crate) use exposed::expose;
+pub use exposed::exposed_by;
 pub use failures::has_failed;
 pub use host::fail_host;
 pub use interception::{FaultedMessage, SeenWrite, Tap, set_tap};

@@ -111,6 +111,8 @@ pub struct Node {
     pub draws: u64,
     /// The values of `node_local!`, by the address of their variable.
     pub locals: Vec<(usize, Rc<dyn Any>)>,
+    /// The values that this incarnation exposes.
+    pub exposed: Vec<super::exposed::Exposed>,
     /// Its tasks own them.
     pub programs: Vec<Weak<dyn RunningProgram>>,
     /// The files that its programs keep in memory. They outlive a process, but not a power loss.
@@ -193,6 +195,7 @@ impl World {
             random: self.seed.key(Purpose::Node, name),
             draws: 0,
             locals: Vec::new(),
+            exposed: Vec::new(),
             programs: Vec::new(),
             tmpfs: None,
             rebooted_ns: None,

@@ -16,6 +16,7 @@
 mod boundary;
 mod causes;
 mod edges;
+mod exposed;
 mod fs;
 mod kernel;
 mod layers;

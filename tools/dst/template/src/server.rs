@@ -1,5 +1,6 @@
 //! A server keeps the newest entry that it has seen for each key.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
@@ -37,7 +38,7 @@ impl rpc::Service for Replica {
 
 event! {
     /// A server has made an entry durable.
-    "first_store.stored" => pub(crate) struct Stored {
+    "first_store.stored" by key => pub(crate) struct Stored {
         pub key: String,
         pub version: u64,
     }
@@ -62,6 +63,9 @@ async fn serve(calls: &mut rpc::Server<Replica>) -> io::Result<()> {
     // If the last process was killed before its sync, the file is only in the page cache.
     save(&entries).await?;
     node::rely_on(FILE).await?;
+    // `dst replay --break-at` and the page of `dst explain` show these.
+    let durable = Rc::new(RefCell::new(entries.clone()));
+    node::expose("entries", &durable, RefCell::clone);
     loop {
         let call = calls.recv().await;
         let (Request::Read { key } | Request::Write { key, .. }) = &call.request;
@@ -70,6 +74,7 @@ async fn serve(calls: &mut rpc::Server<Replica>) -> io::Result<()> {
         {
             entries.insert(key.clone(), entry.clone());
             save(&entries).await?;
+            durable.borrow_mut().insert(key.clone(), entry.clone());
             observe!(Stored { key: key.clone(), version: entry.version });
         }
         call.responder.send(&entries.get(key).cloned().unwrap_or_default());

@@ -189,8 +189,15 @@ impl<'a> Request<'a> {
         }
 
         if stalled {
-            world.effects.disk_stalled += u64::from(!op.was_stalled);
-            op.was_stalled = true;
+            if !std::mem::replace(&mut op.was_stalled, true) {
+                world.effects.disk_stalled += 1;
+                let what = match self.operation {
+                    Operation::Read(_) => "a stall holds a read",
+                    Operation::Write => "a stall holds a write",
+                    Operation::Sync(_) => "a stall holds a sync",
+                };
+                world.trace_disk_fault(what, self.path);
+            }
         } else {
             op.wake_at(world, due, waker);
         }

@@ -173,6 +173,17 @@ impl Data {
         change(self);
     }
 
+    /// Replaces each node within the value by its name. Its index would be mistaken for the number in that name.
+    #[must_use]
+    pub fn with_node_names(mut self, name_of: impl Fn(NodeId) -> String) -> Data {
+        self.rewrite(&mut |value| {
+            if let Data::Node(node) = value {
+                *value = Data::Verbatim(name_of(*node));
+            }
+        });
+        self
+    }
+
     /// The value as the key of a JSON object.
     fn to_key(&self) -> String {
         match self {

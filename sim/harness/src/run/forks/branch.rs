@@ -11,6 +11,7 @@ use std::rc::Rc;
 use seedbed_core::api::event::Scope;
 use seedbed_core::base::{Counters, NodeId, Phase};
 use seedbed_core::programs::UserStreams;
+use seedbed_core::trace::Data;
 use seedbed_core::world::{self, Passthrough};
 
 use crate::run::prepare::Prepared;
@@ -138,6 +139,12 @@ impl Branch<'_> {
             return Ok(world::with(|world| world.kernel.describe_tasks(self.node)));
         }
         Ok(stacks)
+    }
+
+    /// Returns the values that the node [exposes](seedbed_core::api::node::expose), each with its name.
+    pub fn state(&self) -> Vec<(&'static str, Data)> {
+        let with_names = |data: Data| data.with_node_names(NodeId::name);
+        world::exposed_by(self.node).into_iter().map(|(name, data)| (name, with_names(data))).collect()
     }
 
     /// Runs a command beside the node's program, and returns its exit code, or 128 plus the number of its signal.

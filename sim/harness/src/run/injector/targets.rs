@@ -184,7 +184,7 @@ impl Injector {
     /// The nodes that each selector without a key finds now.
     pub(super) fn selections(&self) -> Vec<(String, Vec<NodeId>)> {
         let plain = self.selectors.iter().filter(|selector| matches!(selector.query, Query::Plain(_)));
-        plain.map(|selector| (selector.name.to_string(), self.named(&selector.name))).collect()
+        plain.map(|selector| (selector.name.to_string(), self.named(selector.name))).collect()
     }
 
     /// The nodes that a selector finds for a key.

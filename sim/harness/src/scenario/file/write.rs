@@ -423,7 +423,7 @@ known = ["panic"]
         for text in [
             "[[fault]]\nat.draw = [1, 2]\ndo = {}",
             "[fault]\nat = '1s'",
-            "[[fault]]\ntimes = 2\ndo = {}",
+            "[[fault]]\nuntil = 'other'\ndo = {}",
             "run.preemptions = 1",
         ] {
             assert!(ScenarioFile::read("in.toml", text).is_err(), "{text}");

@@ -64,6 +64,7 @@ fn only_the_failing_execution_is_traced_and_it_can_be_frozen() {
     let options = RunOptions::default().recorder(recorder).freeze(true);
     let mut traced = run_with("waiting", more, options);
     let frozen = Scenario::parse("frozen.toml", &traced.frozen.take().unwrap()).unwrap();
+    traced.strikes = None;
     assert_eq!(Vec::from_iter(records.try_iter()), ["main", "heal", "final"]);
     assert_eq!(traced, run("waiting", more));
     assert_eq!((traced.failure.is_some(), traced.faults.len(), enumeration(&traced).is_cut), (true, 1, true));

@@ -12,6 +12,7 @@ mod monitor;
 mod pump;
 mod report;
 mod snapshots;
+mod status;
 mod ticks;
 
 use std::cell::{Cell, RefCell};
@@ -29,9 +30,10 @@ use seedbed::net::UdpSocket;
 use seedbed::sync::watch::{Receiver, Sender, channel};
 use seedbed::sync::{Notify, mpsc, oneshot};
 use seedbed::task::{JoinHandle, boxed};
-use seedbed::{GroupId, observe, planted, rand, sometimes, task, time};
+use seedbed::{GroupId, node, observe, planted, rand, sometimes, task, time};
 pub use snapshots::NewSnapshot;
 use snapshots::{SnapshotFile, Wanted};
+use status::Status;
 use storage::StorageError;
 use storage::snapshot::Snapshot;
 use ticks::Clock;
@@ -217,6 +219,7 @@ impl Raft {
             task::spawn(raft.clone().sends_snapshots()),
         ];
         raft.0.state.borrow_mut().tasks = tasks;
+        node::expose("raft", &raft.0, |server| Status::of(&server.state.borrow().core));
         Ok((raft, applied))
     }
 
