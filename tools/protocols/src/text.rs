@@ -6,6 +6,8 @@ use crate::{mysql, postgres};
 
 /// [`summarize`] reads at most this many bytes of each call.
 const SUMMARY_BYTES: usize = 2048;
+/// It shows binary data of up to this length in hexadecimal.
+const SHORT_BYTES: usize = 48;
 
 /// The content of some parts from one side, without framing and headers. It is empty for binary data without any text.
 ///
@@ -16,8 +18,13 @@ pub fn describe<'a>(parts: impl IntoIterator<Item = &'a Part>) -> String {
 }
 
 /// Like [`describe`], but reads only the beginning of long data, and gives the size of data without any text.
+/// Short binary data is in hexadecimal.
 pub fn summarize<'a>(parts: impl IntoIterator<Item = &'a Part>) -> String {
     describe_calls(parts.into_iter().collect(), |bytes| {
+        let is_sql = || postgres::bodies(bytes).is_some() || sql_status(bytes).is_some();
+        if bytes.len() <= SHORT_BYTES && bytes.iter().any(|byte| *byte < b'\t') && !is_sql() {
+            return hexadecimal(bytes);
+        }
         let start = &bytes[..bytes.len().min(SUMMARY_BYTES)];
         match strings(start) {
             Some(text) if !text.is_empty() && start.len() < bytes.len() => text + "…",
@@ -79,6 +86,20 @@ fn short_name(endpoint: &Endpoint) -> String {
 
 fn sql_status(bytes: &[u8]) -> Option<Status> {
     postgres::status(bytes).or_else(|| mysql::status(bytes))
+}
+
+/// The bytes in hexadecimal, with any text among them in quotes, as in `0000000702 "key" 01`.
+fn hexadecimal(bytes: &[u8]) -> String {
+    let is_text = |byte: &u8| matches!(byte, b' '..=b'~');
+    let mut line = String::new();
+    for run in bytes.chunk_by(|one, next| is_text(one) == is_text(next)) {
+        if is_text(&run[0]) && run.len() > 1 {
+            line += &format!(" \"{}\" ", String::from_utf8_lossy(run));
+        } else {
+            line.extend(run.iter().map(|byte| format!("{byte:02x}")));
+        }
+    }
+    line.trim().to_owned()
 }
 
 fn size(bytes: &[u8]) -> String {

@@ -16,6 +16,7 @@ const WORDED_PER_COMMAND: &[(&str, &str)] = &[
     ("json", "print JSON instead of text"),
     ("junit", "write a JUnit report"),
     ("label", "the label that identifies a sweep"),
+    ("max-runs", "the most runs that a search makes"),
     ("only", "the one random stream that is reseeded"),
     ("output", "the file that the command writes"),
     ("results", "the directory in which the results are saved"),

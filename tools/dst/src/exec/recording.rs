@@ -3,13 +3,14 @@
 
 use anyhow::{Result, anyhow};
 use seedbed::scenario::Plan;
-use seedbed::trace::{Kind, Payload, Record};
+use seedbed::trace::{Data, Kind, Payload, Record};
 use seedbed::{DynSystem, Failure, Report, Stamp};
 
 use crate::base::exit::BadScenarios;
 use crate::base::text;
 use crate::catalog::programs;
 use crate::exec::batch::Batch;
+use crate::exec::calm::Calm;
 use crate::exec::secrets::Secrets;
 use crate::exec::segments::{Reassembler, Segments};
 use crate::exec::window::Window;
@@ -35,6 +36,8 @@ pub(crate) struct Recording {
     pub has_suite: bool,
     /// Whether the run is from a file that `dst shrink` may have written: a saved run that is not frozen.
     pub may_be_shrunk: bool,
+    /// If a native system has failed after faults, what the run does without them, if that was asked for.
+    pub calm: Option<Calm>,
     /// The command that replays the run.
     pub replay: String,
 }
@@ -46,8 +49,8 @@ pub(crate) struct RecordOptions {
     pub last: Option<usize>,
     /// Also records the bytes of messages, and the TCP segments that only acknowledge data.
     pub payloads: bool,
-    /// Adds the run to the report as a frozen scenario.
-    pub frozen: bool,
+    /// Prepares an explanation: adds the run to the report as a frozen scenario, and makes it again without its faults.
+    pub explains: bool,
 }
 
 impl Recording {
@@ -67,13 +70,13 @@ impl Recording {
         let plan = task.plan(seed).map_err(BadScenarios::from)?;
         let mut nodes = nodes(task.system, &plan)?;
 
-        let RecordOptions { last, payloads, frozen: freeze } = options;
+        let RecordOptions { last, payloads, explains } = options;
         let has_suite = programs::plugin().is_some_and(|plugin| plugin.has_suite(&plan));
         // The messages and files of programs have no types, so a narrative must search their bytes.
         let has_programs = !task.system.description().executables.is_empty();
         let has_payloads = payloads || has_suite || has_programs;
         let trace = Tracing::WithCauses { payloads: has_payloads, acks: payloads };
-        let capture = Capture { trace, history: true, freeze, ..Capture::default() };
+        let capture = Capture { trace, history: true, freeze: explains, ..Capture::default() };
 
         let mut window = Window::new(last, has_suite);
         let codecs = if has_payloads { programs::codecs() } else { None };
@@ -109,6 +112,9 @@ impl Recording {
         let of_clients = history.as_mut().and_then(|history| history.recording.take());
         report.history = history.map(|history| history.operations);
         let segments = reassembler.segments;
+        let fails_with_faults = report.violations().next().is_some() && !report.faults.is_empty();
+        let calm =
+            if explains && fails_with_faults && task.is_native() { Calm::of(task, &report, batch)? } else { None };
         Ok(Recording {
             nodes,
             records,
@@ -118,6 +124,7 @@ impl Recording {
             of_clients,
             has_suite,
             may_be_shrunk: false,
+            calm,
             replay: task.replay_line(seed),
         })
     }
@@ -142,7 +149,9 @@ impl Recording {
             .or_else(|| self.last_at(failure.at_ns, |record| matches!(record.kind, Kind::Panic | Kind::Failure)))
             // The client may begin its next operation at the moment at which the blamed one ends.
             .or_else(|| self.last_at(failure.at_ns, is_end_of_operation))
-            .or_else(|| self.records.iter().rposition(|record| record.at_ns <= failure.at_ns && is_shown(record.kind)))
+            .or_else(|| {
+                self.records.iter().rposition(|record| record.at_ns <= failure.at_ns && record.kind.is_default())
+            })
     }
 
     /// The index of the last matching record at exactly this virtual time.
@@ -153,6 +162,11 @@ impl Recording {
     /// Whether any node has run a program.
     pub(crate) fn has_programs(&self) -> bool {
         self.report.has_programs()
+    }
+
+    /// A value with the names of the nodes that it has.
+    pub(crate) fn with_node_names(&self, value: &Data) -> Data {
+        value.clone().with_node_names(|node| self.nodes.get(node.index()).cloned().unwrap_or(format!("{node:?}")))
     }
 
     /// The number of a node.
@@ -195,11 +209,6 @@ fn conclude_unfinished(report: &mut Report, records: &mut Vec<Record>) {
     let text = format!("{}: {}", failure.signature, failure.explanation);
     let payload = Payload::Failure { signature: failure.signature.clone() };
     records.push(Record::new(at_ns, Kind::Failure, text, payload, causes));
-}
-
-/// Whether traces show this kind of event by default.
-pub(crate) fn is_shown(kind: Kind) -> bool {
-    !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall | Kind::Preempt)
 }
 
 /// The names of a plan's nodes.

@@ -231,7 +231,8 @@ fn excerpt(message: &Message) -> Option<&str> {
 /// each unprintable byte, of which only one in a row is kept.
 fn unquote(excerpt: &str) -> String {
     let (quoted, ellipsis) = excerpt.split_at(excerpt.trim_end_matches('…').len());
-    let text: String = serde_json::from_str(quoted).unwrap_or_default();
+    // Short binary data has escapes that JSON lacks, and is readable as it is.
+    let text: String = serde_json::from_str(quoted).unwrap_or_else(|_| quoted.trim_matches('"').to_owned());
     let mut chars = Vec::from_iter(text.chars());
     chars.dedup_by(|next, last| next == last && *last == '.');
     String::from_iter(chars) + ellipsis

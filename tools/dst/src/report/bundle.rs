@@ -14,7 +14,7 @@ use seedbed::trace::Record;
 use crate::base::output::Kind;
 use crate::catalog::saved::{self, SavedRun};
 use crate::exec::batch::Batch;
-use crate::exec::recording::{self, RecordOptions, Recording, is_shown};
+use crate::exec::recording::{self, RecordOptions, Recording};
 use crate::exec::worker::task::Task;
 use crate::report::export::history;
 use crate::report::{explain, run};
@@ -75,12 +75,12 @@ fn record_with_trace(task: &Task<'_>, seed: u64, file: &Path, batch: &Batch) -> 
     let mut trace = BufWriter::new(File::create(file)?);
     let mut write_result = Ok(());
     let write_line = |record: &Record| {
-        if write_result.is_ok() && is_shown(record.kind) {
+        if write_result.is_ok() && record.kind.is_default() {
             write_result = write!(trace, "{}", strip_str(&run::trace_line(record, name_width)));
         }
     };
 
-    let options = RecordOptions { frozen: true, last: Some(explain::page::MAX_EVENTS), payloads: false };
+    let options = RecordOptions { explains: true, last: Some(explain::page::MAX_EVENTS), payloads: false };
     let run = Recording::make(task, seed, options, batch, write_line)?;
     write_result?;
     trace.flush()?;

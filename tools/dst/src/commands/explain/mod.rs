@@ -37,7 +37,7 @@ pub(crate) struct ExplainArgs {
     /// Overwrite the output file even if you edited it or `dst` did not write it
     #[arg(long, conflicts_with_all = WITHOUT_PAGE)]
     force: bool,
-    /// Print a timeline of at most 60 lines instead of writing an HTML page; with --likelihood, print the chart
+    /// Print a timeline of at most 80 events instead of writing an HTML page; with --likelihood, print the chart
     #[arg(long)]
     text: bool,
     /// Print the result of --diff or --likelihood as one JSON object
@@ -110,9 +110,9 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
     let path = args.output.as_deref().unwrap_or(Path::new("run.html"));
     let file = if args.text { None } else { Some(Destination::check_or_force(path, Kind::Page, args.force)?) };
 
-    let origin = Origin::resolve(&args.run, registry, console)?;
+    let origin = Origin::with_logs(&args.run, registry, console)?;
     let batch = batch.interruptible()?;
-    let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
+    let options = RecordOptions { last: Some(page::MAX_EVENTS), explains: true, payloads: false };
     let run = origin.recording(options, &batch, console)?;
 
     if let Some(file) = file {

@@ -11,9 +11,10 @@
 //! reported runs with copies of their inputs, and a *bundle* is a directory with one such run. With `--current-build`,
 //! today's files are used in all forms.
 //!
-//! `differences` says what has changed since the run was saved.
+//! `differences` says what has changed since the run was saved, and `logs` gives a test another `RUST_LOG`.
 
 mod differences;
+mod logs;
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -23,7 +24,6 @@ use seedbed::Report;
 use seedbed::fs::FileSystem;
 use seedbed::host::{Executables, Fallback};
 use seedbed::scenario::{Draft, Replay, ScenarioFile, Source};
-use toolchains::test::variables::RUST_LOG;
 
 use crate::analysis::failing::FailingRun;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
@@ -65,6 +65,8 @@ pub(crate) struct Origin<'a> {
     is_other_run: Cell<bool>,
     /// Whether the planted bugs of the saved run are disabled.
     differs_on_purpose: bool,
+    /// The value of `RUST_LOG` that has replaced the saved one.
+    new_rust_log: Option<String>,
 }
 
 impl<'a> Origin<'a> {
@@ -74,6 +76,12 @@ impl<'a> Origin<'a> {
     ///
     /// If the input is missing, is invalid, or names no run, or the programs cannot be prepared.
     pub(crate) fn resolve(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<Origin<'a>> {
+        let origin = Origin::load(args, registry, console)?;
+        origin.note_ignored_rust_log(console);
+        Ok(origin)
+    }
+
+    fn load(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<Origin<'a>> {
         registry.check_planted(&args.planted.names)?;
         let path = file_to_load(&args.scenario)?;
         let today = Draft::load(&path, presets());
@@ -120,11 +128,11 @@ impl<'a> Origin<'a> {
             args: args.clone(),
             is_other_run: Cell::new(false),
             differs_on_purpose: false,
+            new_rust_log: None,
         };
         if !is_current {
             console.say(&origin.announcement());
         }
-        origin.note_ignored_rust_log(console);
         Ok(origin)
     }
 
@@ -150,18 +158,6 @@ impl<'a> Origin<'a> {
 
         let subject = RunSubject { loaded, planted: Vec::new() };
         Ok(Origin { subject, differs_on_purpose: was_saved_with_bugs, ..self })
-    }
-
-    /// A user who sets `RUST_LOG` for a replay expects other logs, but those would make it another run.
-    fn note_ignored_rust_log(&self, console: &Console) {
-        let Ok(given) = std::env::var(RUST_LOG) else { return };
-        let saved = self.subject.task().rust_log(self.seed);
-        if self.subject.loaded.scenario.system() == programs::TEST && saved.as_ref() != Some(&given) {
-            let saved = saved.map_or("without it".to_owned(), |saved| format!("with `{saved}`"));
-            console.say(&format!(
-                "note: {RUST_LOG} is ignored, since this run was saved {saved}; run the test again for other logs\n"
-            ));
-        }
     }
 
     /// Makes later runs use the saved inputs, and returns whether there are any.
@@ -232,13 +228,17 @@ impl<'a> Origin<'a> {
         let scenario = text::quoted(&scenario.to_string_lossy());
         let seed = seed.as_ref().map_or(String::new(), |name| format!(" {name}"));
         let build = if build.is_current && subcommand != "retest" { " --current-build" } else { "" };
-        format!("{} {subcommand} {scenario}{seed}{}{build}", text::dst(), text::planted_flags(&planted.names))
+        let logs = self.assignment_of_rust_log();
+        format!("{logs}{} {subcommand} {scenario}{seed}{}{build}", text::dst(), text::planted_flags(&planted.names))
     }
 
     /// Compares a replay with the run that was named. If their digests differ, tells the user, and returns the first
     /// known difference. Nothing is compared for a bare seed, or for a replay that was stopped and so has no digest.
     pub(crate) fn compare(&self, report: &Report, console: &Console) -> Option<String> {
         let record = self.record.as_ref().filter(|_| !self.differs_on_purpose)?;
+        if let Some(value) = &self.new_rust_log {
+            return self.compare_failures(value, record, report, console);
+        }
         if name::digest(report).is_none() {
             console.say("the run was stopped before its end, so it is unknown whether it is the one that was named\n");
             self.is_other_run.set(true);

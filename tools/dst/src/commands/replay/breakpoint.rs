@@ -4,6 +4,7 @@
 //! stack at that moment is the task's chain of awaits. The thread of a program has a stack of its own, which is shown
 //! instead.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -52,6 +53,8 @@ pub(crate) struct Breakpoint {
     poll: Option<Record>,
     /// The number of events so far, by name.
     seen: Counters,
+    /// The last records of the values that each node exposes, by their names.
+    states: BTreeMap<Option<String>, BTreeMap<String, String>>,
     /// Sends the title and the stack of a hit to the thread that prints them.
     to_printer: Sender<(String, Stack)>,
     /// Receives a message when that thread has finished printing.
@@ -88,7 +91,17 @@ impl Breakpoint {
                 let _ = done.send(());
             }
         });
-        Ok(Breakpoint { at, is_hit: false, poll: None, seen: Counters::new(), to_printer, printed, has_debugger })
+        let states = BTreeMap::new();
+        Ok(Breakpoint {
+            at,
+            is_hit: false,
+            poll: None,
+            seen: Counters::new(),
+            states,
+            to_printer,
+            printed,
+            has_debugger,
+        })
     }
 
     /// Takes the next record of the run. Records of all kinds are needed.
@@ -113,15 +126,20 @@ impl Breakpoint {
         }
     }
 
-    /// Updates the current poll and the counts of events, and returns whether the breakpoint is at this record.
+    /// Updates the current poll, the states and the counts of events, and returns whether the breakpoint is at this record.
     fn matches(&mut self, record: &Record) -> bool {
         match record.kind {
             Kind::Poll => self.poll = Some(record.clone()),
             Kind::Recv | Kind::Timer | Kind::Phase | Kind::Node => self.poll = None,
             _ => {}
         }
-        if let Some(event) = record.event() {
-            *self.seen.entry(event.name.clone()).or_default() += 1;
+        match &record.payload {
+            Payload::Event(event) => *self.seen.entry(event.name.clone()).or_default() += 1,
+            Payload::State(state) => {
+                self.states.entry(record.node.clone()).or_default().insert(state.name.clone(), record.text.clone());
+            }
+            Payload::Down(_) => _ = self.states.remove(&record.node),
+            _ => {}
         }
         // A poll has ended once the virtual time has moved on.
         if self.poll.as_ref().is_some_and(|poll| poll.at_ns != record.at_ns) {
@@ -148,7 +166,9 @@ impl Breakpoint {
         };
         let at = Stamp(record.at_ns);
         let node = record.node.as_deref().unwrap_or("-");
-        format!("{} at {at} on {node}: {} {}\n{task}", "breakpoint".bold(), record.kind.name(), record.text)
+        let states = self.states.get(&record.node).into_iter().flat_map(BTreeMap::values);
+        let states = String::from_iter(states.map(|state| format!("state before this poll: {state}\n")));
+        format!("{} at {at} on {node}: {} {}\n{states}{task}", "breakpoint".bold(), record.kind.name(), record.text)
     }
 
     /// Checks that the run has reached the breakpoint.

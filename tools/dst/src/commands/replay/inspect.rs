@@ -1,4 +1,4 @@
-//! `--break-at` with `--node`: runs a command on the node, copies its files, or prints its stacks.
+//! `--break-at` with `--node`: runs a command on the node, copies its files, or prints its state and its stacks.
 //!
 //! This happens in a run of its own, which ends there. So nothing that the user does can change the replay.
 
@@ -21,6 +21,7 @@ use crate::exec::subject::RunSubject;
 use crate::exec::worker::Workers;
 use crate::exec::worker::limits::Limits;
 use crate::exec::worker::watchdog::{Overrun, Watchdog};
+use crate::report::explain::series;
 
 /// A node at a moment of a run.
 struct Target<'a> {
@@ -97,11 +98,16 @@ fn start_watchdog(limits: Limits, console: &Console) -> Result<Watchdog> {
 }
 
 impl Target<'_> {
-    /// Returns the stacks of the node's threads.
+    /// Returns the values that the node exposes, and the stacks of its threads.
     fn stacks(self) -> Result<String> {
         self.visit("show the stacks of", |branch, place| {
             let stacks = branch.stacks()?;
-            Ok(format!("{} of {place}:\n{stacks}\n", "stacks".bold()))
+            let mut text = String::new();
+            for (name, value) in branch.state() {
+                text += &format!("{} of {place}:\n", name.bold());
+                text.extend(series::rows(&value).iter().map(|(row, value)| format!("  {row}: {value}\n")));
+            }
+            Ok(format!("{text}{} of {place}:\n{stacks}\n", "stacks".bold()))
         })
     }
 

@@ -55,7 +55,7 @@ pub(crate) struct ReplayArgs {
     pub run: RunArgs,
     #[command(flatten)]
     pub no_planted: NoPlanted,
-    /// Print every event except polls, timers, system calls and preemptions; use --kind to select those
+    /// Print every event except polls, timers, system calls, preemptions and states; use --kind to select those
     #[arg(long)]
     pub trace: bool,
     /// Print events from this virtual time on
@@ -64,7 +64,7 @@ pub(crate) struct ReplayArgs {
     /// Print events up to this virtual time; the run itself still finishes
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub until: Option<Duration>,
-    /// Print only events on this node; with --break-at, print the node's thread stacks instead
+    /// Print only events on this node; with --break-at, print the node's state and stacks instead
     #[arg(long, value_name = "NAME")]
     pub node: Vec<String>,
     /// Print only events of this kind
@@ -227,7 +227,8 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         None => None,
     };
 
-    let origin = Origin::resolve(&args.run, registry, console)?;
+    let resolve = if args.keep.is_some() { Origin::resolve } else { Origin::with_logs };
+    let origin = resolve(&args.run, registry, console)?;
     let origin = &if args.no_planted.is_given { origin.without_planted()? } else { origin };
     let subject = &origin.subject;
     let plan = subject.loaded.plan(origin.seed).map_err(BadScenarios::from)?;

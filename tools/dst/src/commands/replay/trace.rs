@@ -11,7 +11,6 @@ use serde_json::json;
 use super::breakpoint::Breakpoint;
 use super::{ReplayArgs, names};
 use crate::commands::console::Console;
-use crate::exec::recording::is_shown;
 use crate::exec::worker::capture::{Capture, Item};
 use crate::report::run::trace_line;
 
@@ -62,7 +61,7 @@ impl Tracer {
 
     fn prints(&self, kind: Kind) -> bool {
         if self.args.kind.is_empty() {
-            self.args.wants_trace() && is_shown(kind)
+            self.args.wants_trace() && kind.is_default()
         } else {
             self.args.kind.contains(&kind)
         }

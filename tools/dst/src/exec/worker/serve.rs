@@ -327,7 +327,8 @@ const HISTORY_PART_BYTES: usize = 1 << 20;
 fn send_item(item: &Item, defers_steps: bool, outbox: &Mutex<Outbox>) -> io::Result<()> {
     match item {
         Item::Record(record) => {
-            let is_deferred = defers_steps && matches!(record.kind, Kind::Poll | Kind::Timer | Kind::Preempt);
+            let is_deferred =
+                defers_steps && matches!(record.kind, Kind::Poll | Kind::Timer | Kind::Preempt | Kind::State);
             lock(outbox).record(record, !is_deferred)
         }
         Item::Diagnosis(_) => unreachable!("the worker diagnoses a run after it has ended"),

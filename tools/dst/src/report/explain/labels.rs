@@ -10,13 +10,15 @@ use crate::exec::recording::Recording;
 
 /// The length limit of a label.
 const MAX_LENGTH: usize = 48;
+/// The limit within a sentence, which has room for a short message in hexadecimal.
+pub(super) const IN_SENTENCE: usize = 100;
 
 /// The labels of the segments that have data, by the numbers of their messages. Other messages show their names.
 pub(super) fn by_message(run: &Recording) -> BTreeMap<u64, String> {
     let mut labels = BTreeMap::new();
     for message in run.records.iter().filter_map(|record| record.message()) {
         if exchange::has_data(message) {
-            labels.entry(message.number).or_insert_with(|| segment_label(run, message));
+            labels.entry(message.number).or_insert_with(|| segment_label(run, message, MAX_LENGTH));
         }
     }
     if labels.is_empty() {
@@ -36,13 +38,13 @@ pub(super) fn by_message(run: &Recording) -> BTreeMap<u64, String> {
 }
 
 /// The beginning of a segment's content, or its length if that is not readable.
-pub(super) fn segment_label(run: &Recording, message: &Message) -> String {
+pub(super) fn segment_label(run: &Recording, message: &Message, max_length: usize) -> String {
     let summary = run.segments.summarize(run.segments.parts(message));
     if summary.is_empty() {
         let length = message.segment.map_or(0, |segment| segment.len);
         return format!("<{}>", text::count(length.into(), "byte"));
     }
-    text::clipped(MAX_LENGTH, &summary)
+    text::clipped(max_length, &summary)
 }
 
 /// Shortens a note in the middle, because its beginning has the command, and its end usually has the value.

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `page` | the page, from the files in `page/`: its text, style and scripts |
 //! | `pack` | the run as data for the page's script |
-//! | `series` | the fields of the events, for the page's tables of replicas |
+//! | `series` | the states of the nodes and the fields of their events, for the page's tables of replicas |
 //! | `output` | what the programs of each node have printed |
 //! | `damage` | the writes that an operation has missed |
 //! | `exchange` | the requests and replies of an operation |
@@ -26,5 +26,5 @@ pub(crate) mod narrative;
 mod output;
 mod pack;
 pub(crate) mod page;
-mod series;
+pub(crate) mod series;
 pub(crate) mod spans;

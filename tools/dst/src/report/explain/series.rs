@@ -1,23 +1,26 @@
-//! The fields of the events that the nodes have reported, from which `page/replicas.js` compares their states.
+//! The values that the nodes expose and the fields of their events, from which `page/replicas.js` compares their states.
 
 use std::collections::BTreeMap;
 
-use seedbed::trace::Data;
+use seedbed::trace::{Data, Kind, Payload};
 use serde::Serialize;
 
 use crate::exec::recording::Recording;
 
-/// What the events of a [`Series`] have in common.
+/// What the records of a [`Series`] have in common.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
 struct Source<'a> {
     node: usize,
     /// The group that the events are about, or `None` for the node's home group.
     group: Option<&'a str>,
     name: &'a str,
-    fields: Vec<&'a str>,
+    /// The key of the events with its value, such as `partition 0`, if their type declares one.
+    key: Option<String>,
+    is_state: bool,
+    fields: Vec<String>,
 }
 
-/// The events of one type on one node.
+/// The events of one type on one node, or the changes of one value.
 #[derive(Serialize)]
 pub(super) struct Series<'a> {
     #[serde(flatten)]
@@ -28,34 +31,48 @@ pub(super) struct Series<'a> {
     columns: Vec<Vec<String>>,
 }
 
-/// Collects the events of the system. The simulator's own events only repeat the faults, and are left out.
+/// Collects the series of the system. The simulator's own events only repeat the faults, and are left out.
 pub(super) fn collect(run: &Recording) -> Vec<Series<'_>> {
-    let mut by_source: BTreeMap<Source<'_>, Vec<usize>> = BTreeMap::new();
+    let mut by_source: BTreeMap<Source<'_>, (Vec<usize>, Vec<Vec<String>>)> = BTreeMap::new();
+    let mut poll = 0;
     for (index, record) in run.records.iter().enumerate() {
-        let Some(event) = record.event().filter(|event| !event.name.starts_with("sim.")) else { continue };
-        let Some(node) = record.node.as_deref().and_then(|name| run.node(name)) else { continue };
-        let fields = event.data.fields().iter().map(|(field, _)| &**field).collect();
-        let source = Source { node, group: event.group.as_deref(), name: &event.name, fields };
-        by_source.entry(source).or_default().push(index);
-    }
-
-    let mut all = Vec::new();
-    for (source, events) in by_source {
-        let mut columns = vec![Vec::new(); source.fields.len()];
-        for event in events.iter().filter_map(|&index| run.records[index].event()) {
-            for (column, (_, value)) in columns.iter_mut().zip(event.data.fields()) {
-                column.push(cell_text(run, value));
+        let (event, is_state) = match &record.payload {
+            Payload::Event(event) if !event.name.starts_with("sim.") => (event, false),
+            Payload::State(state) => (state, true),
+            _ => {
+                poll = if record.kind == Kind::Poll { index } else { poll };
+                continue;
             }
-        }
-        all.push(Series { source, events, columns });
+        };
+        let Some(node) = record.node.as_deref().and_then(|name| run.node(name)) else { continue };
+
+        let mut rows = rows(&run.with_node_names(&event.data));
+        let position = rows.iter().position(|(field, _)| Some(field) == event.key.as_ref());
+        let key = position.map(|position| rows.remove(position)).map(|(field, value)| format!("{field} {value}"));
+        let (fields, values): (Vec<String>, Vec<String>) = rows.into_iter().unzip();
+        let source = Source { node, group: event.group.as_deref(), name: &event.name, key, is_state, fields };
+        let (events, columns) = by_source.entry(source).or_insert_with(|| (Vec::new(), vec![Vec::new(); values.len()]));
+        // A state is read after its poll, but belongs beside the events of that poll.
+        events.push(if is_state { poll } else { index });
+        columns.iter_mut().zip(values).for_each(|(column, value)| column.push(value));
     }
-    all
+    by_source.into_iter().map(|(source, (events, columns))| Series { source, events, columns }).collect()
 }
 
-fn cell_text(run: &Recording, value: &Data) -> String {
+/// The fields of a struct or the entries of a map, each with its name. Any other value is one row.
+pub(crate) fn rows(value: &Data) -> Vec<(String, String)> {
     match value {
-        Data::Node(node) if node.index() < run.nodes.len() => run.nodes[node.index()].clone(),
-        Data::Option(Some(inner)) => cell_text(run, inner),
+        Data::Map(entries) => entries.iter().map(|(key, value)| (cell(key), cell(value))).collect(),
+        Data::Named(named) if !named.is_variant && value.fields().len() == value.parts().len() => {
+            value.fields().iter().map(|(field, value)| (field.to_string(), cell(value))).collect()
+        }
+        _ => vec![("value".to_owned(), cell(value))],
+    }
+}
+
+fn cell(value: &Data) -> String {
+    match value {
+        Data::Option(Some(inner)) => cell(inner),
         _ => value.to_string(),
     }
 }

@@ -92,25 +92,27 @@ impl SpanBuilder<'_> {
         let node = record.node.as_deref().and_then(|name| run.node(name));
         match &record.payload {
             Payload::Fault(fault) => self.begin(event, SpanKind::Fault, None, fault.description.clone()),
-            Payload::Undo(fault) => self.end(event, |span| span.fault(run) == Some(fault)),
-            Payload::Boot { .. } => self.end(event, |span| span.matches(SpanKind::Down, node)),
+            Payload::Undo(fault) => _ = self.end(event, |span| span.fault(run) == Some(fault)),
+            Payload::Boot { .. } => _ = self.end(event, |span| span.matches(SpanKind::Down, node)),
             Payload::Down(down) => {
-                // A node that is already down can go down again for another reason. It also loses its role.
+                // A node that is already down can go down again for another reason. It also loses its roles.
                 self.end(event, |span| span.matches(SpanKind::Down, node));
-                self.end(event, |span| span.matches(SpanKind::Role, node));
+                while self.end(event, |span| span.matches(SpanKind::Role, node)) {}
                 let text = if *down == Down::PowerLoss { "crashed".to_owned() } else { record.text.clone() };
                 self.begin(event, SpanKind::Down, node, text);
             }
-            Payload::Event(emitted) => match new_role(emitted) {
-                Some(role) => {
-                    self.end(event, |span| span.matches(SpanKind::Role, node));
+            Payload::Event(emitted) => {
+                let role = new_role(emitted);
+                // A role also ends when its node reports anything with a later term.
+                self.end(event, |span| {
+                    let start = run.records[span.event].event().filter(|_| span.matches(SpanKind::Role, node));
+                    let start = start.filter(|start| key(start) == key(emitted));
+                    start.is_some_and(|start| role.is_some() || has_later_term(emitted, start))
+                });
+                if let Some(role) = role {
                     self.begin(event, SpanKind::Role, node, role);
                 }
-                // A role also ends when its node reports anything with a later term.
-                None => self.end(event, |span| {
-                    span.matches(SpanKind::Role, node) && has_later_term(emitted, &run.records[span.event])
-                }),
-            },
+            }
             _ => {}
         }
     }
@@ -122,13 +124,13 @@ impl SpanBuilder<'_> {
         self.spans.push(Span { kind, node, from, to: self.run.report.virtual_ns, text, event, end_event: None });
     }
 
-    /// Ends the oldest open span that satisfies a predicate, if there is one.
-    fn end(&mut self, event: usize, predicate: impl Fn(&Span) -> bool) {
-        if let Some(position) = self.open.iter().position(|&index| predicate(&self.spans[index])) {
-            let index = self.open.remove(position);
-            self.spans[index].to = self.run.records[event].at_ns;
-            self.spans[index].end_event = Some(event);
-        }
+    /// Ends the oldest open span that satisfies a predicate, and returns whether there was one.
+    fn end(&mut self, event: usize, predicate: impl Fn(&Span) -> bool) -> bool {
+        let Some(position) = self.open.iter().position(|&index| predicate(&self.spans[index])) else { return false };
+        let index = self.open.remove(position);
+        self.spans[index].to = self.run.records[event].at_ns;
+        self.spans[index].end_event = Some(event);
+        true
     }
 }
 
@@ -150,26 +152,34 @@ fn pauses(run: &Recording, spans: &[Span]) -> Vec<Span> {
     pauses
 }
 
-/// The role that an event such as `raft.became_leader` gives its node, with its term: `leader, term 3`.
+/// The role that an event such as `raft.became_leader` gives its node, with its key and its term: `leader, term 3`.
 fn new_role(event: &Event) -> Option<String> {
-    let last_part = event.name.split('.').next_back()?;
-    let role = last_part.strip_prefix("became")?.strip_prefix(['_', '-'])?;
-    match term(event) {
-        Some((field, term)) => Some(format!("{role}, {field} {term}")),
-        None => Some(role.to_owned()),
-    }
+    let key = key(event).map(|(field, value)| format!(", {field} {value}"));
+    let term = term(event).map(|(field, term)| format!(", {field} {term}"));
+    Some(role_name(event)?.to_owned() + &key.unwrap_or_default() + &term.unwrap_or_default())
 }
 
-/// The field that numbers the terms of a role, and its value. By convention it is the first field of the role's event.
+/// The role that an event names, such as `leader`.
+pub(super) fn role_name(event: &Event) -> Option<&str> {
+    event.name.split('.').next_back()?.strip_prefix("became")?.strip_prefix(['_', '-'])
+}
+
+/// The field that says which partition or the like an event is about, and its value.
+fn key(event: &Event) -> Option<(&str, &Data)> {
+    let field = event.key.as_ref()?;
+    Some((field, event.data.field(field)?))
+}
+
+/// The field that numbers the terms of a role, and its value. By convention it is the first field besides the key.
 fn term(event: &Event) -> Option<(&str, u64)> {
-    match event.data.fields().first() {
+    match event.data.fields().iter().find(|(field, _)| event.key.as_deref() != Some(field)) {
         Some((field, Data::Unsigned(term))) => Some((field, *term)),
         _ => None,
     }
 }
 
-/// Whether `event` names a later term than the record that has begun a role.
-fn has_later_term(event: &Event, role_start: &Record) -> bool {
-    let Some((field, role_term)) = role_start.event().and_then(term) else { return false };
+/// Whether `event` names a later term than the one that has begun a role.
+fn has_later_term(event: &Event, role_start: &Event) -> bool {
+    let Some((field, role_term)) = term(role_start) else { return false };
     matches!(event.data.field(field), Some(Data::Unsigned(event_term)) if *event_term > role_term)
 }

@@ -22,6 +22,7 @@ mod maelstrom;
 mod merge;
 mod narratives;
 mod obligations;
+mod own_words;
 mod pages;
 mod parity;
 pub(crate) mod per_run;

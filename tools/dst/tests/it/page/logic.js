@@ -107,6 +107,17 @@ test("a later field is shown only if it differs where the first agrees", () => {
   ok(appliedAt(4).rows[1].isDetail);
 });
 
+test("each key of an event has its own rows, and an exposed value shows all of its own", () => {
+  const led = (node, key, event, epoch) => ({ node, name: "db.led", key, fields: ["epoch"], events: [event], columns: [[epoch]] });
+  const entries = (node, fields) => ({ node, name: "entries", is_state: true, fields, events: [0], columns: fields.map(() => ["1"]) });
+  const series = [led(0, "shard 10", 0, "7"), led(0, "shard 2", 1, "3"), led(1, "shard 2", 2, "4")];
+  const run = { ...cluster, spans: [], series: [...series, entries(0, ["a", "b"]), entries(1, ["a"]), entries(2, ["a"])] };
+  const [second, tenth, exposed] = groupState(run, replicaGroups(run)[0], 2);
+  deepEqual([second.key, tenth.key], ["shard 2", "shard 10"]);
+  deepEqual(second.reports.map((report) => report?.values.get("epoch")), ["3", "4", undefined, undefined]);
+  deepEqual(exposed.rows[1], { field: "b", differs: [true, false, false, false], isDetail: false });
+});
+
 test("a report from before a crash is stale even after the restart, and is not compared", () => {
   deepEqual([2, 3, 4].map((event) => Boolean(currentSpan(cluster, "down", 2, event))), [false, true, false]);
   deepEqual([2, 3, 4].map((event) => appliedAt(event).reports[2].isStale), [false, true, true]);

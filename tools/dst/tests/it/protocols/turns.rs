@@ -45,6 +45,15 @@ fn the_replies_of_databases_have_a_status() {
 }
 
 #[test]
+fn a_summary_has_short_binary_data_in_hexadecimal() {
+    let summary = |bytes: &[u8]| protocols::summarize(&read(&[(Callee, bytes)]));
+    assert_eq!(summary(b"\0\0\0\x02\x01A"), "000000020141");
+    assert_eq!(summary(b"\0\x03key\0\xff"), "0003 \"key\" 00ff");
+    assert_eq!(summary(&[0; 49]), "<49 bytes>");
+    assert_eq!(summary(b"+OK\r\n"), "+OK");
+}
+
+#[test]
 fn content_stays_and_framing_goes() {
     let printable = |bytes: &[u8]| text(&read(&[(Callee, bytes)]), Callee);
     // Redis: the lengths are removed, unless the message has nothing else.

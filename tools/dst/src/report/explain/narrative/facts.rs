@@ -98,6 +98,11 @@ impl<'a> Facts<'a> {
         self.run.records[..self.failure_event].iter().enumerate()
     }
 
+    /// Those of them from the first fault on, or all if the run has no fault.
+    pub(super) fn after_first_fault(&self) -> impl Iterator<Item = (usize, &'a Record)> + use<'a> {
+        self.records_in_order().skip(self.faults().next().map_or(0, |fault| fault.event))
+    }
+
     /// The events before the failure whose records satisfy a predicate, the latest first.
     pub(super) fn latest_events(&self, predicate: impl Fn(&'a Record) -> bool) -> impl Iterator<Item = usize> {
         self.records_in_order().rev().filter(move |(_, record)| predicate(record)).map(|(event, _)| event)

@@ -20,7 +20,7 @@ pub(super) fn singletons(events: impl IntoIterator<Item = usize>) -> Vec<Group> 
 }
 
 /// Groups items by a key. The groups are in the order of their first items.
-pub(super) fn group_by<T, K: Ord>(items: impl IntoIterator<Item = T>, key: impl Fn(&T) -> K) -> Vec<Vec<T>> {
+pub(super) fn group_by<T, K: Ord>(items: impl IntoIterator<Item = T>, mut key: impl FnMut(&T) -> K) -> Vec<Vec<T>> {
     let mut indices = BTreeMap::new();
     let mut groups: Vec<Vec<T>> = Vec::new();
     for item in items {
@@ -52,6 +52,24 @@ pub(super) fn group_and_mix(
     let groups = group_by(events, |&event| SentenceKey::new(facts, event));
     let by_type = group_by(groups, |group| EventType::new(facts, group[0]));
     interleave(&by_type, max_per_type)
+}
+
+/// Fits the occurrences of *statements*, such as log statements or types of event, into `room` sentences. Each list has
+/// the groups of one statement in order. The most frequent statement is folded first: to its first and its last values,
+/// and then to one sentence. The rarest come first in the result, so that they survive if the room is still too small.
+pub(super) fn fold_frequent(mut statements: Vec<Vec<Group>>, room: usize) -> Vec<Group> {
+    check::sort::by_key(&mut statements, Vec::len);
+    let mut count: usize = statements.iter().map(Vec::len).sum();
+    for kept in [2, 1] {
+        for groups in statements.iter_mut().rev().filter(|groups| groups.len() > kept) {
+            if count > room {
+                count -= groups.len() - kept;
+                let folded = Vec::from_iter(groups.drain(1..=groups.len() - kept).flatten());
+                groups[0].extend(folded);
+            }
+        }
+    }
+    statements.concat()
 }
 
 /// Merges the neighbours in a timeline that repeat a message: a retry with equal contents, or a heartbeat, which may

@@ -1,20 +1,23 @@
-//! The rules for the output of programs.
+//! The rules for the output of programs, and for the logs of native systems.
 //!
-//! A server prints hundreds of lines at each start and at each election. The useful lines are those that it does not
-//! print while all is well. So a line counts as *unusual* only if it is the first of its [`shape`], and does not
-//! precede the first fault.
+//! The user's own code logs what its author finds important, so any line with [new values](changes) is shown. But a
+//! server prints hundreds of lines at each start and at each election. One of those counts as *unusual* only if it is
+//! the first of its [`shape`], and does not precede the first fault.
 //!
 //! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
 //! and each group becomes one sentence. The *damage* is the moment at which the trouble began, such as the write that a
 //! later read has missed.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
+use regex_lite::Regex;
 use seedbed::trace::{Kind, Payload, Record};
 use toolchains::test::output::{OutputPart, OutputParts};
 
 use super::facts::Facts;
 use super::groups::{Group, group_by, interleave, shape, singletons};
+use super::trail;
 use crate::report::explain::output;
 
 /// The maximum number of lines that are selected for one node, or near one event.
@@ -24,6 +27,9 @@ const TIME_PATTERN: &[u8] = b"00:00:00";
 /// A timestamp begins within this many bytes, which leaves room for a process id and a date. A later time is part of
 /// the message.
 const MAX_TIME_OFFSET: usize = 24;
+
+static TIME_OF_DAY: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\d\d:\d\d:\d\d([.,]\d+)?").expect("it is valid"));
+static VERBOSE_LEVEL: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\b(DEBUG|TRACE)\b").expect("it is valid"));
 
 /// The lines that a test has printed itself, the latest first.
 pub(super) fn test_output(facts: &Facts<'_>) -> Vec<Group> {
@@ -39,11 +45,38 @@ pub(super) fn test_output(facts: &Facts<'_>) -> Vec<Group> {
     singletons(own.into_iter().rev())
 }
 
-/// The lines of a cluster test and its nodes, the latest first. Those of one shape on one node share a sentence.
-pub(super) fn cluster_output(facts: &Facts<'_>) -> Vec<Group> {
-    let records = &facts.run.records;
-    let lines = facts.latest_events(|record| line(record).is_some_and(|line| is_own_line(facts, record, line)));
-    group_by(lines, |&event| (&records[event].node, line(&records[event]).map(shape)))
+/// The lines that matter in the user's own logs, in three classes: those that have a failing value, those after the
+/// first fault that their node has not printed before with the same values, and such lines of the levels below `INFO`.
+/// A class has a list for each statement. The same line on several nodes shares a sentence.
+pub(super) fn changes(facts: &Facts<'_>) -> [Vec<Vec<Group>>; 3] {
+    let first = facts.after_first_fault().next().map_or(facts.failure_event, |(event, _)| event);
+    let values = trail::failing_values(facts);
+    let mut seen = BTreeSet::new();
+    let mut classes = [Vec::new(), Vec::new(), Vec::new()];
+    for (event, record) in facts.records_in_order().filter(|(_, it)| it.kind == Kind::Log && it.node.is_some()) {
+        let is_native = !facts.run.has_programs() && record.payload == Payload::None;
+        let Some(printed) = line(record).or(is_native.then_some(&record.text)) else { continue };
+        let text = TIME_OF_DAY.replace_all(&plain(printed), "").into_owned();
+        let is_new = seen.insert((&record.node, text.clone()));
+        if !is_own_line(facts, record, printed) {
+            continue;
+        }
+        if values.iter().any(|value| value.since_ns <= record.at_ns && value.is_in(text.as_bytes())) {
+            classes[0].push((event, text));
+        } else if is_new && event >= first {
+            classes[if VERBOSE_LEVEL.is_match(&text) { 2 } else { 1 }].push((event, text));
+        }
+    }
+    classes.map(|lines| {
+        let events = |same: &Vec<(usize, String)>| same.iter().map(|(event, _)| *event).collect();
+        let statements = group_by(group_by(lines, |(_, text)| text.clone()), |same| shape(&same[0].1));
+        statements.iter().map(|statement| statement.iter().map(events).collect()).collect()
+    })
+}
+
+/// A line without its colours.
+pub(super) fn plain(line: &str) -> String {
+    anstream::adapter::strip_str(line).to_string()
 }
 
 /// Whether a line comes neither from libtest nor from the test's panic, which the explanation has already.

@@ -130,7 +130,7 @@ impl Narrative {
         }
     }
 
-    /// Renders the narrative for a terminal, in at most 60 lines plus the stacks of goroutines.
+    /// Renders the narrative for a terminal.
     pub(crate) fn text(&self) -> String {
         let mut text = format!("{}\n", self.title);
         for line in &self.explanation {

@@ -17,15 +17,19 @@ use super::application::Application;
 use super::assertion::Assertion;
 use super::facts::Facts;
 use super::faults::FEW_FAULTS;
-use super::groups::{Group, fold_repetitions, singletons};
+use super::groups::{Group, fold_frequent, fold_repetitions, singletons};
 use super::interactions::Interaction;
 use super::subjects::history;
 use super::values::content;
 use super::{deliveries, faults, interruptions, logs, operations, responses, steps, threads, trail};
 use crate::catalog::programs;
 
-/// Leaves room for the title, the explanation, the headline and the footer within 60 lines.
+/// The room for the rules that have a budget.
 const MAX_SENTENCES: usize = 38;
+/// The reactions of a system and the lines of its logs are shown whole, unless the narrative would exceed this length.
+const MAX_WITH_OWN_WORDS: usize = 80;
+/// Logs that need more sentences than this are folded, since they mostly repeat warnings.
+const MAX_LOG_SENTENCES: usize = 30;
 /// An application also needs room for the comparison with a request without faults.
 const MAX_APPLICATION_SENTENCES: usize = 32;
 /// The number of faults that are sure to be shown if a run has more than [`FEW_FAULTS`].
@@ -129,15 +133,15 @@ impl Selection<'_, '_> {
         let emitted = facts.latest_events(|record| record.event().is_some_and(|event| is_emitted(&event.name)));
         self.add_up_to(5, singletons(emitted));
         self.add_up_to(8, responses::handling(facts, &self.leads()));
-        self.add_up_to(12, logs::cluster_output(facts));
         let has_lead = facts.faults().next().is_some() && !facts.has_witnesses();
         self.add_up_to(if has_lead { 4 } else { 12 }, operations::exchanges(facts));
+        self.capacity += MAX_WITH_OWN_WORDS - MAX_SENTENCES;
+        self.add_folded(MAX_LOG_SENTENCES, logs::changes(facts));
     }
 
     fn fill_for_programs(&mut self) {
         let facts = self.facts;
-        // The roles of all nodes are equally relevant.
-        self.add_up_to(8, steps::roles(facts, |_| 1));
+        self.add_up_to(8, steps::roles(facts));
         self.add_up_to(4, steps::observed_events(facts));
         self.add_up_to(10, logs::last_lines(facts));
         self.add_up_to(10, logs::unusual_lines(facts));
@@ -151,16 +155,27 @@ impl Selection<'_, '_> {
         if facts.failure.kind.is_liveness() {
             self.add_up_to(15, steps::last_of_each_server(facts));
         }
-
-        // The role of a node is more relevant the more often the narrative has mentioned the node so far.
-        let mentioned = Vec::from_iter(self.groups.keys().flat_map(|event| facts.nodes_of(*event)));
-        let roles = steps::roles(facts, |node| mentioned.iter().filter(|name| **name == node).count());
-        let reasons = steps::preceding_messages(facts, roles.iter().flatten().copied().take(2));
-        self.add_up_to(3, roles);
-        self.add_up_to(2, reasons);
-
+        self.add_up_to(3, steps::roles(facts));
         self.add_up_to(6, operations::exchanges(facts));
-        self.add_up_to(4, history::events(facts));
+
+        self.capacity += MAX_WITH_OWN_WORDS - MAX_SENTENCES;
+        let reactions = steps::reactions(facts, |event| !self.covered.contains(&canonical_event(facts, event)));
+        // A native system records all levels, although nobody has asked for the verbose ones.
+        let [with_value, with_changes, _] = logs::changes(facts);
+        self.add_folded(MAX_WITH_OWN_WORDS, [reactions]);
+        self.add_folded(MAX_LOG_SENTENCES, [with_value, with_changes]);
+    }
+
+    /// Adds classes of statements in at most `count` sentences. A class gets the room that those before it leave, but
+    /// leaves a sentence for each statement of the next.
+    fn add_folded<const N: usize>(&mut self, count: usize, classes: [Vec<Vec<Group>>; N]) {
+        let limit = self.capacity.min(self.groups.len() + count);
+        for (position, statements) in classes.iter().enumerate() {
+            let left = limit.saturating_sub(self.groups.len());
+            let reserved = classes.get(position + 1).map_or(0, Vec::len).min(left / 2);
+            let room = left - if position == 0 { reserved } else { 0 };
+            self.add_up_to(room, fold_frequent(statements.clone(), room));
+        }
     }
 
     /// The selected events that have a subject or a failing value in them, the latest first.

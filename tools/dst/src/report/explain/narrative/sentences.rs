@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use seedbed::history::{Ended, Line};
-use seedbed::trace::{Kind, Message, Payload, Record};
+use seedbed::trace::{Data, Fault, FaultClass, Kind, Message, Payload, Record};
 
 use super::application::Application;
 use super::disturbances::Disturbance;
@@ -19,7 +19,7 @@ use super::times::{Precision, with_short_durations};
 use super::values::{clip_value, content};
 use super::{call_sentences, logs, operations, threads};
 use crate::base::text;
-use crate::report::explain::spans::{Span, SpanKind};
+use crate::report::explain::spans::{self, Span, SpanKind};
 use crate::report::explain::{exchange, labels, output};
 
 /// The description of one event.
@@ -119,11 +119,14 @@ fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision, number
     };
 
     match &record.payload {
-        Payload::Fault(fault) => format!("fault: {}{duration}", with_short_durations(&fault.description)),
+        Payload::Fault(fault) => {
+            let via = bridge(facts, fault).map_or(String::new(), |node| format!(" via {node}"));
+            format!("fault: {}{via}{duration}", with_short_durations(&fault.description))
+        }
         Payload::Down(_) => format!("{node} is down{duration}: {}", record.text),
         Payload::Boot { .. } => format!("{node} boots"),
-        Payload::Event(_) => match span {
-            Some(role) => describe_new_role(facts, node, role),
+        Payload::Event(emitted) => match spans::role_name(emitted) {
+            Some(role) => describe_new_role(facts, event, role, &emitted.data),
             None => format!("{node} reports {summary}"),
         },
         Payload::Message(message) => describe_message(facts, event, message, numbers),
@@ -139,19 +142,30 @@ fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision, number
             let stream = if output::is_stderr(record) { "stderr" } else { "stdout" };
             let prints =
                 if facts.is_single_node_test() { "the test prints" } else { &format!("{node} prints to {stream}") };
-            format!("{prints}: {}", clip_value(logs::without_time(line.trim())))
+            format!("{prints}: {}", clip_value(logs::without_time(logs::plain(line).trim())))
         }
+        _ if record.kind == Kind::Log => format!("{node} logs: {summary}"),
         _ if record.kind == Kind::Disk => format!("{node}'s disk: {summary}"),
         _ if record.node.is_none() => format!("fault: {summary}"),
         _ => format!("fault: {summary} on {node}"),
     }
 }
 
-fn describe_new_role(facts: &Facts<'_>, node: &str, role: &Span) -> String {
-    let mut text = format!("{node} becomes {}", role.text);
+/// The node that reaches all sides of a partition of its group, since only it is on none of them.
+fn bridge<'a>(facts: &Facts<'a>, fault: &Fault) -> Option<&'a str> {
+    let mut groups = facts.run.report.strikes.as_ref()?.groups.values();
+    let group = groups.find(|group| fault.nodes().all(|node| group.contains(node)))?;
+    let outside = Vec::from_iter(group.iter().filter(|node| !fault.nodes().any(|named| named == *node)));
+    (outside.len() == 1 && fault.class == FaultClass::Partition).then(|| outside[0].as_str())
+}
+
+fn describe_new_role(facts: &Facts<'_>, event: usize, role: &str, data: &Data) -> String {
+    let node = facts.run.records[event].node.as_deref().unwrap_or_default();
+    let mut text = format!("{node} becomes {role}");
+    text.extend(facts.run.with_node_names(data).fields().iter().map(|(field, value)| format!(", {field} {value}")));
     // This is not claimed for programs, because the recorded causes do not cover the memory that their threads share.
     if let Some(failing_node) = facts.failing_node
-        && !facts.may_matter(node, role.event)
+        && !facts.may_matter(node, event)
         && !facts.run.has_programs()
     {
         text += &format!("; {failing_node} does not know of it");
@@ -171,6 +185,10 @@ fn describe_operation(facts: &Facts<'_>, event: usize) -> Option<String> {
     }
 
     let mut text = match (&line.output, line.outcome) {
+        // In a recorded history, an operation that has no result repeats its argument.
+        (Some(output), _) if facts.run.has_programs() && line.result == line.argument && input.contains(output) => {
+            format!("{client}'s {input} succeeds")
+        }
         (Some(output), _) => format!("{client}'s {input} returns {}", clip_value(output)),
         (None, Some(Ended::Failed)) => format!("{client} is told that {input} did not happen"),
         _ => format!("{client} gives up, and does not know whether {input} happened"),
@@ -227,7 +245,7 @@ fn describe_message(facts: &Facts<'_>, event: usize, message: &Message, numbers:
     let what = if exchange::is_decoded(facts.run, message) {
         format!("`{}`", clip_value(&message.content))
     } else if exchange::has_data(message) {
-        format!("data `{}`", labels::segment_label(facts.run, message))
+        format!("data `{}`", labels::segment_label(facts.run, message, labels::IN_SENTENCE))
     } else {
         clip_value(&numbers.shorten(&content(facts, record)))
     };

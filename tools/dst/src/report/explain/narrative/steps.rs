@@ -1,22 +1,24 @@
 //! The rules that select *steps*, which are the messages and the protocol events of the nodes.
 //!
-//! They propose the events that the failed check has observed, the direct causes of the failure, the last steps of the
-//! servers of a stuck system, and the changes of roles such as leader.
+//! They propose the events that the failed check has observed, the direct causes of the failure, the reactions to the
+//! faults, the last steps of the servers of a stuck system, and the changes of roles such as leader.
 //!
 //! A rule returns [`Group`]s of events, the most informative first. An event is an index into the records of the run,
 //! and each group becomes one sentence. The *damage* is the moment at which the trouble began, such as the write that a
 //! later read has missed.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use protocols::{Content, Part};
 use seedbed::trace::{Kind, Message, Payload, Record};
 use toolchains::test::MARKS;
 
 use super::facts::Facts;
-use super::groups::{Group, group_and_mix, interleave, singletons};
+use super::groups::{Group, group_and_mix, group_by, interleave, singletons};
+use super::values::content;
 use crate::report::explain::exchange;
-use crate::report::explain::spans::{Span, SpanKind};
+use crate::report::explain::spans::SpanKind;
 
 /// The [layer] of the simulator's own events.
 pub(super) const SIMULATOR: &str = "sim.";
@@ -93,15 +95,27 @@ pub(super) fn causal_chain(facts: &Facts<'_>) -> Vec<Group> {
     group_and_mix(facts, related.map(|(_, event)| event).take(RECENT), 1)
 }
 
-/// The last message that the node of each event had received, such as the vote that made it the leader. The chain of
-/// causes does not lead to a message that arrived while its receiver was waiting for the disk.
-pub(super) fn preceding_messages(facts: &Facts<'_>, events: impl Iterator<Item = usize>) -> Vec<Group> {
-    let records = &facts.run.records;
-    let preceding = |event: usize| {
-        let is_received = |record: &Record| record.kind == Kind::Recv && record.node == records[event].node;
-        records[..event].iter().rposition(is_received)
+/// The reactions to the faults: the events, and the messages between servers, whose types the run lacks without its
+/// faults. Equal messages share a sentence, and so does the same event on several nodes. There is a list for each type.
+pub(super) fn reactions(facts: &Facts<'_>, is_wanted: impl Fn(usize) -> bool) -> Vec<Vec<Group>> {
+    let Some(calm) = &facts.run.calm else { return Vec::new() };
+    let is_reaction = |&(event, record): &(usize, &Record)| match &record.payload {
+        Payload::Event(emitted) => layer(&emitted.name) != SIMULATOR,
+        Payload::Message(message) if record.kind == Kind::Recv && has_contents(facts, message) => {
+            !facts.nodes_of(event).iter().any(|node| facts.clients.contains(node))
+        }
+        _ => false,
     };
-    singletons(events.filter_map(preceding).filter(|&message| is_step(facts, &records[message])))
+    let unusual = facts.after_first_fault().filter(|(event, record)| calm.lacks(record) && is_wanted(*event));
+    let mut counts = BTreeMap::new();
+    let groups = group_by(unusual.filter(is_reaction), |(_, record)| {
+        let count = counts.entry((&record.node, &record.text)).and_modify(|count| *count += 1).or_insert(0);
+        (content(facts, record), record.event().map(|_| *count))
+    });
+    let name =
+        |record: &Record| record.event().map(|it| it.name.clone()).or(record.message().map(|it| it.name.clone()));
+    let events = |group: &Vec<(usize, &Record)>| group.iter().map(|(event, _)| *event).collect();
+    group_by(groups, |group| name(group[0].1)).iter().map(|of_type| of_type.iter().map(events).collect()).collect()
 }
 
 /// The latest cause of an event, other than a timer. A timer has no cause itself, and so would end the chain.
@@ -127,14 +141,11 @@ pub(super) fn last_of_each_server(facts: &Facts<'_>) -> Vec<Group> {
     interleave(&by_server, 1 + MAX_PER_TYPE)
 }
 
-/// The changes of role, ordered by their distance from the damage, and then by the relevance of their nodes. A node
-/// whose relevance is 0 is left out.
-pub(super) fn roles(facts: &Facts<'_>, node_relevance: impl Fn(&str) -> usize) -> Vec<Group> {
-    let relevance = |span: &Span| span.node.map_or(0, |node| node_relevance(&facts.run.nodes[node]));
-    let mut roles =
-        Vec::from_iter(facts.spans.iter().filter(|span| span.kind == SpanKind::Role && relevance(span) > 0));
+/// The changes of role, ordered by their distance from the damage.
+pub(super) fn roles(facts: &Facts<'_>) -> Vec<Group> {
+    let mut roles = Vec::from_iter(facts.spans.iter().filter(|span| span.kind == SpanKind::Role));
     // A node that only repeats its role gets one sentence.
     roles.dedup_by(|next, previous| next.node == previous.node && next.text == previous.text);
-    roles.sort_by_cached_key(|role| (role.distance(facts.damaged_ns()), Reverse(relevance(role))));
+    roles.sort_by_cached_key(|role| role.distance(facts.damaged_ns()));
     singletons(roles.iter().map(|role| role.event))
 }

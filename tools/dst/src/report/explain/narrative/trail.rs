@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use check::sort;
 use seedbed::Addr;
 use seedbed::check::{Json, Mentions};
-use seedbed::trace::{Down, Kind, Message, Payload};
+use seedbed::trace::{Down, Kind, Message, Payload, is_binary};
 use serde_json::Value;
 
 use super::facts::Facts;
@@ -22,16 +22,41 @@ use crate::report::explain::spans::SpanKind;
 pub(super) const MIN_LENGTH: usize = 3;
 /// The smallest expected or actual number that is followed.
 const MIN_NUMBER: u64 = 1000;
-/// From this length on, a value also counts within a longer word, as it is in padding or in a binary format.
+/// From this length on, a value also counts within a longer word, as it is in padding.
 const UNMISTAKABLE_LENGTH: usize = 8;
 
 /// The `since_ns` of a value that matters throughout the run.
 const START_OF_RUN_NS: u64 = 0;
 
 /// A value, and the time from which it matters.
-struct FailingValue {
+pub(super) struct FailingValue {
     text: String,
-    since_ns: u64,
+    pub since_ns: u64,
+    /// The other values of the history that contain it, as `v170` contains `v17`.
+    longer: Vec<String>,
+}
+
+impl FailingValue {
+    /// Binary data may have any bytes beside a value, so there it counts unless it is a part of a longer one.
+    pub(super) fn is_in(&self, bytes: &[u8]) -> bool {
+        let count = |text: &String| bytes.windows(text.len()).filter(|window| *window == text.as_bytes()).count();
+        if is_binary(bytes) {
+            count(&self.text) > self.longer.iter().map(count).sum()
+        } else {
+            contains(bytes, &self.text)
+        }
+    }
+}
+
+/// The values that are long enough to be followed.
+pub(super) fn failing_values(facts: &Facts<'_>) -> Vec<FailingValue> {
+    let values = if facts.is_from_history_checker() { values_of_operations(facts) } else { values_of_assertion(facts) };
+    let written = BTreeSet::from_iter(facts.history.iter().flat_map(|line| scalars(&line.argument)));
+    let with_longer = |(text, since_ns): (String, u64)| {
+        let longer = written.iter().filter(|other| **other != text && other.contains(&text)).cloned().collect();
+        FailingValue { text, since_ns, longer }
+    };
+    values.into_iter().filter(|(text, _)| text.len() >= MIN_LENGTH).map(with_longer).collect()
 }
 
 /// The writes, arrivals and losses that contain a failing value, each with that value. If a write was missed, the
@@ -41,8 +66,7 @@ pub(super) fn find(facts: &Facts<'_>) -> BTreeMap<usize, String> {
     if !facts.run.has_programs() {
         return trail;
     }
-    let values = if facts.is_from_history_checker() { values_of_operations(facts) } else { values_of_assertion(facts) };
-    for value in values.iter().filter(|value| value.text.len() >= MIN_LENGTH) {
+    for value in &failing_values(facts) {
         let mut events = events_containing(facts, value);
         if facts.damage.is_some() {
             events.extend(last_discards(facts, &events));
@@ -109,7 +133,7 @@ fn priority(facts: &Facts<'_>, event: usize) -> Priority {
 }
 
 /// The value of the missed write, and the one that the failing operation has returned.
-fn values_of_operations(facts: &Facts<'_>) -> Vec<FailingValue> {
+fn values_of_operations(facts: &Facts<'_>) -> Vec<(String, u64)> {
     let mut values = Vec::new();
     if let Some(damage) = &facts.damage {
         let write = &facts.history[damage.main_write];
@@ -118,7 +142,7 @@ fn values_of_operations(facts: &Facts<'_>) -> Vec<FailingValue> {
         let earlier = facts.history[..damage.main_write].iter().flat_map(|line| scalars(&line.argument));
         let earlier = BTreeSet::from_iter(earlier);
         if let Some(text) = scalars(&write.argument).into_iter().rfind(|text| !earlier.contains(text)) {
-            values.push(FailingValue { text, since_ns: write.invoked_ns });
+            values.push((text, write.invoked_ns));
         }
     }
 
@@ -128,14 +152,14 @@ fn values_of_operations(facts: &Facts<'_>) -> Vec<FailingValue> {
         // If a write was missed, the result is a stale value. Its earlier travels were legitimate, so only those since
         // the invocation of this operation matter. Any other wrong result is followed through the whole run.
         let since_ns = if facts.damage.is_some() { facts.history[op].invoked_ns } else { START_OF_RUN_NS };
-        values.push(FailingValue { text: text.clone(), since_ns });
+        values.push((text.clone(), since_ns));
     }
     values
 }
 
 /// The subjects and values of an assertion, or else the strings that differ in a failed `assert_eq!`. On a single
 /// node, these have nowhere to travel.
-fn values_of_assertion(facts: &Facts<'_>) -> Vec<FailingValue> {
+fn values_of_assertion(facts: &Facts<'_>) -> Vec<(String, u64)> {
     if facts.run.nodes.len() == 1 {
         return Vec::new();
     }
@@ -149,7 +173,7 @@ fn values_of_assertion(facts: &Facts<'_>) -> Vec<FailingValue> {
     if texts.is_empty() {
         texts = differing_strings(&facts.failure.explanation);
     }
-    texts.into_iter().map(|text| FailingValue { text, since_ns: START_OF_RUN_NS }).collect()
+    texts.into_iter().map(|text| (text, START_OF_RUN_NS)).collect()
 }
 
 /// For each side of a failed `assert_eq!`, its first string that the other side lacks.
@@ -185,11 +209,11 @@ fn events_containing(facts: &Facts<'_>, value: &FailingValue) -> Vec<usize> {
     let mut tails = StreamTails::default();
     for (event, record) in facts.records_in_order().filter(|(_, record)| record.at_ns >= value.since_ns) {
         match &record.payload {
-            Payload::Written { text, .. } if contains(text.as_bytes(), &value.text) => events.push(event),
+            Payload::Written { text, .. } if value.is_in(text.as_bytes()) => events.push(event),
             Payload::Message(message) if record.kind == Kind::Send => {
                 // If the value is split, at most all but one of its bytes are in earlier segments.
                 let bytes = tails.join(message, value.text.len() - 1);
-                if contains(&bytes, &value.text) {
+                if value.is_in(&bytes) {
                     carriers.insert(message.number);
                 }
             }

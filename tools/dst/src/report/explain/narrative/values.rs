@@ -44,9 +44,10 @@ fn format_message(facts: &Facts<'_>, message: &Message) -> String {
     };
 
     let (_, body) = values[body_index];
+    let body = facts.run.with_node_names(body);
     let mut text = body.to_string();
     if text.len() > ABRIDGED_CHARS {
-        text = with_abridged_fields(facts, body.clone()).to_string();
+        text = with_abridged_fields(facts, body).to_string();
     }
 
     for part in &values[..body_index] {

@@ -3,8 +3,8 @@
 /** The layer of an event is the first part of its name, with the dot. */
 const layerOf = (name) => name.slice(0, name.indexOf(".") + 1);
 
-/** Keeps the last digits of a long number, such as a hash. The tooltip of a cell has all of them. */
-const abbreviated = (value) => value.replace(/\d{6,}(\d{4})/g, "…$1");
+/** Keeps the last digits of a long number, such as a hash, and the fields of a struct. The tooltip of a cell has all. */
+const abbreviated = (value) => value.replace(/\d{6,}(\d{4})/g, "…$1").replace(/^\w+ \{ (.*) \}$/, "$1");
 
 class ReplicaTables {
   constructor(run) {
@@ -50,14 +50,19 @@ class ReplicaTables {
     const names = group.nodes.map((node) => element("th", { title: run.nodes[node] }, shortName(run.nodes[node])));
     const body = element("tbody", {}, row("status", group.nodes.map((node) => this.status(node, event))));
 
-    const roles = group.nodes.map((node) => currentSpan(run, "role", node, event));
-    const roleCell = (role) => role ? linked(element("td", { className: "role" }, role.text), role.event) : emptyCell();
-    if (roles.some(Boolean)) body.append(row("role", roles.map(roleCell)));
+    // A node may have a role for each key.
+    const isCurrent = (span) => span.kind === "role" && span.event <= event && event < (span.end_event ?? Infinity);
+    const roles = group.nodes.map((node) => run.spans.filter((span) => span.node === node && isCurrent(span)));
+    const roleCell = (own) => own.length === 0 ? emptyCell()
+      : linked(element("td", { className: "role" }, own.map((role) => role.text).join("; ")), own.at(-1).event);
+    if (roles.some((own) => own.length)) body.append(row("role", roles.map(roleCell)));
 
     // A library reports more events than the system on top of it, which should come first.
-    const layers = groupBy(groupState(run, group, event), ({ name }) => layerOf(name));
-    const sections = [...layers].reverse().map(([layer, states]) => {
-      const heading = element("tr", { className: "layer" }, element("th", {}, layer.slice(0, -1)));
+    const state = groupState(run, group, event);
+    const exposed = state.filter(({ isState }) => isState).map((value) => [`${value.name} state`, [value]]);
+    const layers = groupBy(state.filter(({ isState }) => !isState), ({ name }) => layerOf(name).slice(0, -1));
+    const sections = [...exposed, ...[...layers].reverse()].map(([title, states]) => {
+      const heading = element("tr", { className: "layer" }, element("th", {}, title));
       return element("tbody", {}, heading, ...states.flatMap((state) => this.rows(state, event)));
     });
     const table = element("table", {}, element("thead", {}, row(group.name, names)), body, ...sections);
@@ -71,28 +76,29 @@ class ReplicaTables {
     return linked(element("td", { className: "stopped", title: span.text }, span.kind), span.event);
   }
 
-  /** The rows for the reports of one name. An event without fields shows its time. */
-  rows({ name, reports, rows }, event) {
+  /** The rows for the reports of one name and key. An event without fields shows its time. */
+  rows({ name, key, isState, reports, rows }, event) {
     const isSelected = reports.some((report) => report?.event === event);
     const shown = rows.length ? rows : [{ differs: [] }];
     return shown.map(({ field, differs, isDetail }, position) => {
-      const label = position === 0 ? `${name.slice(layerOf(name).length)} ` : "";
-      const title = element("th", { title: `${name} ${field ?? ""}` }, label, element("i", {}, field ?? "at"));
-      const row = element("tr", {}, title, ...reports.map((report, k) => this.cell(report, field, differs[k])));
-      row.classList.toggle("continued", position > 0);
+      const label = position === 0 && !isState ? `${name.slice(layerOf(name).length)} ${key} ` : "";
+      const title = element("th", { title: `${name} ${key} ${field ?? ""}` }, label, element("i", {}, field ?? "at"));
+      const row = element("tr", {}, title, ...reports.map((report, k) => this.cell(report, field, isState, differs[k])));
+      row.classList.toggle("continued", position > 0 && !isState);
       row.classList.toggle("detail", Boolean(isDetail) && !isSelected);
       return row;
     });
   }
 
-  cell(report, field, differs = false) {
+  cell(report, field, isState, differs = false) {
     if (!report) return emptyCell();
     const time = stamp(this.run.at[report.event]);
     const value = field === undefined ? `${time.slice(0, -6)}s` : report.values.get(field) ?? "";
-    const cell = element("td", { title: `${time}s ${textOf(this.run, report.event)}` }, abbreviated(value));
+    const title = isState ? value : `${time}s ${textOf(this.run, report.event)}`;
+    const cell = element("td", { title }, abbreviated(value));
     cell.classList.toggle("differs", differs);
     cell.classList.toggle("stale", report.isStale);
-    return linked(cell, report.event);
+    return isState ? cell : linked(cell, report.event);
   }
 
   /** Lists the nodes that report no events, each with its open operation or else its last printed line. */

@@ -1,7 +1,10 @@
 // Compares the last reported states of the nodes of each group. Nothing here knows the page or any protocol.
 //
-// The state of a node is its last event of each name, which is called a report. Fields of different events are never
-// merged, because the same field name may mean something else in each.
+// The state of a node consists of the values that it exposes, and of its last event of each name and key. Each is called
+// a report. Fields of different events are never merged, because the same field name may mean something else in each.
+
+/** An event has rows for at most this many keys: those that were reported last. */
+const MAX_KEYS = 12;
 
 /** The nodes of a group are named `GROUP-0`, `GROUP-1` and so on. */
 const homeGroup = (nodeName) => nodeName.replace(/-\d+$/, "");
@@ -62,27 +65,33 @@ function outliers(values) {
 /**
  * Compares the reports of one name, and returns a row for each field.
  *
- * The first field usually says what an event is about, such as an index or a key. Another field is a mere detail,
- * unless it differs between two nodes that agree on the first.
+ * The first field usually says what an event is about, such as an index. Another field is a mere detail, unless it
+ * differs between two nodes that agree on the first. An exposed value has no details, and a row that it lacks differs.
  */
-function compareReports(reports) {
+function compareReports(reports, isState) {
   const fields = [...new Set(reports.flatMap((report) => [...report?.values.keys() ?? []]))];
-  const current = (field) => reports.map((report) => report?.isStale ? undefined : report?.values.get(field));
+  const current = (field) => reports.map((report) => report && !report.isStale ? report.values.get(field) ?? "" : undefined);
   const keys = current(fields[0]);
   return fields.map((field, position) => {
     const values = current(field);
     const hasConflict = keys.some((key, k) => values[k] !== values[keys.indexOf(key)]);
-    return { field, differs: outliers(values), isDetail: position > 0 && !hasConflict };
+    return { field, differs: outliers(values), isDetail: !isState && position > 0 && !hasConflict };
   });
 }
 
-/** The state of a group at an event: the reports of each name. Frequent names come first, as they track progress. */
+/** The state of a group at an event: the reports of each name and key. Frequent names come first, as they track progress. */
 function groupState(run, group, event) {
   const state = [];
-  for (const [name, series] of groupBy(group.series, (of) => of.name)) {
-    const reports = group.nodes.map((node) => lastReport(run, series, node, event));
-    const frequency = series.reduce((sum, of) => sum + of.events.length, 0);
-    if (reports.some(Boolean)) state.push({ name, reports, frequency, rows: compareReports(reports) });
+  for (const ofName of groupBy(group.series, (of) => `${of.is_state} ${of.name}`).values()) {
+    const { name, is_state: isState } = ofName[0];
+    const frequency = ofName.reduce((sum, of) => sum + of.events.length, 0);
+    const byKey = [...groupBy(ofName, (of) => of.key ?? "")].map(([key, series]) => {
+      const reports = group.nodes.map((node) => lastReport(run, series, node, event));
+      const latest = Math.max(...reports.map((report) => report?.event ?? -1));
+      return { name, key, isState, reports, latest, frequency, rows: compareReports(reports, isState) };
+    });
+    const recent = byKey.filter(({ latest }) => latest >= 0).sort((a, b) => b.latest - a.latest).slice(0, MAX_KEYS);
+    state.push(...recent.sort((a, b) => a.key.localeCompare(b.key, "en", { numeric: true })));
   }
   return state.sort((a, b) => b.frequency - a.frequency);
 }

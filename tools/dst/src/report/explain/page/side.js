@@ -1,7 +1,7 @@
 // The panel beside the timeline, which describes the selected event.
 
 /** The kinds of event that the page hides. */
-const QUIET_KINDS = ["poll", "timer", "preempt"];
+const QUIET_KINDS = ["poll", "timer", "preempt", "state"];
 
 function eventItem(run, i) {
   const node = run.nodes[run.node[i]] ?? "";
