@@ -65,6 +65,7 @@ mod failing_tests {
         fn logs_much(cluster, a) {
             let history = History::new(Model::Register);
             history.write("k", "v170").ok(());
+            std::thread::sleep(SECOND);
             let write = history.write("k", "v17");
             let log = || {
                 let print = |line: &str| {

@@ -132,8 +132,9 @@ fn in_markdown(line: &str) -> Vec<String> {
 fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
     // Each adapter is a program of its own, and `.ci/run adapters` runs their examples. A node for Maelstrom has to be
     // built, which `.ci/run programs_maelstrom` does. `.ci/run programs_go` has the compiler of Go, and `.ci/run shop`
-    // has Docker Compose.
-    let elsewhere = ["cd systems/adapters/", "maelstrom -", "test ./", "new scenario compose.yaml"];
+    // has Docker Compose. `crate::regressions` has a repository to bisect.
+    let elsewhere =
+        ["cd systems/adapters/", "maelstrom -", "test ./", "new scenario compose.yaml", "sweep ../bug.toml"];
     let is_elsewhere = |command: &str| elsewhere.iter().any(|it| command.starts_with(it));
     // The example systems are native, so they have no shell. The tests of `tools` run one.
     let is_ours =

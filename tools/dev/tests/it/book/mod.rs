@@ -309,6 +309,7 @@ fn source_of_excerpt(page: &str, kind: &str, body: &str) -> &'static str {
         "rust" if body.contains("knob!(") => "sim/cluster/tests/it/failpoints/ledger.rs",
         "rust" if body.contains("Model::custom(") => "sim/cluster/tests/it/custom/log.rs",
         "rust" if body.starts_with("sometimes!(reply") => "sim/cluster/tests/it/probes.rs",
+        "rust" if body.contains("node::expose(") => "tools/dst/template/src/server.rs",
         "rust" if body.contains("expose(") => "sim/cluster/tests/it/calls.rs",
         "rust" if body.contains(".watch(") => "sim/cluster/tests/it/watches.rs",
         "rust" if body.contains("Trigger::") => "sim/cluster/tests/it/faults.rs",

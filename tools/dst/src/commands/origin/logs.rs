@@ -12,7 +12,7 @@ use crate::analysis::shrink::values::set_at;
 use crate::base::exit::BadScenarios;
 use crate::base::text;
 use crate::catalog::registry::Registry;
-use crate::catalog::{programs, scenarios};
+use crate::catalog::{executables, programs, scenarios};
 use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
 
@@ -25,12 +25,14 @@ impl<'a> Origin<'a> {
     pub(crate) fn with_logs(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<Origin<'a>> {
         let mut origin = Origin::load(args, registry, console)?;
         let Some(value) = origin.other_rust_log() else { return Ok(origin) };
-        let loaded = origin.subject.loaded;
+        let loaded = &origin.subject.loaded;
         let path = loaded.scenario.path().to_owned();
         let mut file: toml::Table = loaded.scenario.source().parse()?;
         set_at(&mut file, &format!("system.env.{RUST_LOG}"), value.as_str().into());
         let draft = Draft::new(Source::new(&path, &file.to_string()));
-        origin.subject.loaded = scenarios::load_derived(&draft, loaded).map_err(BadScenarios::from)?;
+        // The environment is a part of the test's system, which is therefore made again.
+        origin.subject.loaded = scenarios::load_draft(&draft, registry).map_err(BadScenarios::from)?;
+        executables::prepare([origin.subject.loaded.entry.system], console)?;
         Ok(Origin { new_rust_log: Some(value), ..origin })
     }
 

@@ -30,6 +30,8 @@ const MAX_SENTENCES: usize = 38;
 const MAX_WITH_OWN_WORDS: usize = 80;
 /// Logs that need more sentences than this are folded, since they mostly repeat warnings.
 const MAX_LOG_SENTENCES: usize = 30;
+/// The lines with a failing value have a room of their own, so that verbose ones among them displace no others.
+const MAX_VALUE_SENTENCES: usize = 12;
 /// An application also needs room for the comparison with a request without faults.
 const MAX_APPLICATION_SENTENCES: usize = 32;
 /// The number of faults that are sure to be shown if a run has more than [`FEW_FAULTS`].
@@ -136,7 +138,9 @@ impl Selection<'_, '_> {
         let has_lead = facts.faults().next().is_some() && !facts.has_witnesses();
         self.add_up_to(if has_lead { 4 } else { 12 }, operations::exchanges(facts));
         self.capacity += MAX_WITH_OWN_WORDS - MAX_SENTENCES;
-        self.add_folded(MAX_LOG_SENTENCES, logs::changes(facts));
+        let [with_value, with_changes, verbose] = logs::changes(facts);
+        self.add_folded(MAX_VALUE_SENTENCES, [with_value]);
+        self.add_folded(MAX_LOG_SENTENCES, [with_changes, verbose]);
     }
 
     fn fill_for_programs(&mut self) {
@@ -163,18 +167,16 @@ impl Selection<'_, '_> {
         // A native system records all levels, although nobody has asked for the verbose ones.
         let [with_value, with_changes, _] = logs::changes(facts);
         self.add_folded(MAX_WITH_OWN_WORDS, [reactions]);
-        self.add_folded(MAX_LOG_SENTENCES, [with_value, with_changes]);
+        self.add_folded(MAX_VALUE_SENTENCES, [with_value]);
+        self.add_folded(MAX_LOG_SENTENCES, [with_changes]);
     }
 
-    /// Adds classes of statements in at most `count` sentences. A class gets the room that those before it leave, but
-    /// leaves a sentence for each statement of the next.
+    /// Adds classes of statements in at most `count` sentences. A class gets the room that those before it leave.
     fn add_folded<const N: usize>(&mut self, count: usize, classes: [Vec<Vec<Group>>; N]) {
         let limit = self.capacity.min(self.groups.len() + count);
-        for (position, statements) in classes.iter().enumerate() {
-            let left = limit.saturating_sub(self.groups.len());
-            let reserved = classes.get(position + 1).map_or(0, Vec::len).min(left / 2);
-            let room = left - if position == 0 { reserved } else { 0 };
-            self.add_up_to(room, fold_frequent(statements.clone(), room));
+        for statements in classes {
+            let room = limit.saturating_sub(self.groups.len());
+            self.add_up_to(room, fold_frequent(statements, room));
         }
     }
 
