@@ -105,7 +105,8 @@ def measure(bug: str, system: str, directory: Path) -> str:
         if summary["verdict"] != "bad-input":
             caught.append(count_of_bug(summary, replay["failure"]) > 0)
 
-    in_swarm, in_kept = (count_of_bug(dst("sweep", it, planted, UNUSED_SEEDS), replay["failure"]) for it in (swarm, plain))
+    in_swarm = count_of_bug(dst("sweep", swarm, planted, UNUSED_SEEDS), replay["failure"])
+    in_kept = count_of_bug(dst("sweep", plain, planted, UNUSED_SEEDS), replay["failure"])
     without_bug = dst("sweep", plain, UNUSED_SEEDS)["failed"]
     return ROW.format(bug, seconds, in_swarm, in_kept, without_bug, len(file.get("fault", [])), sum(caught))
 

@@ -84,7 +84,7 @@ mod failing_tests {
             let logger = cluster.client("logger", log);
             std::thread::sleep(SECOND);
             write.ok(());
-            let _bridge = cluster.bridge(&[a, cluster.node("b", serve), cluster.node("c", serve)]);
+            let _bridge = cluster.bridge([a, cluster.node("b", serve), cluster.node("c", serve)]);
             logger.blocking_wait().unwrap();
             history.read("k").ok(Some("v170"));
         }
@@ -261,7 +261,8 @@ fn the_faults_of_a_swarm_are_frozen_shrunk_and_explained() {
     assert!(frozen > 0, "{whole}");
 
     // Shrinking keeps at least one fault of the swarm.
-    dst(&format!("shrink {run} --max-runs 60 --force -o {file}"), SUCCESS);
+    let sizes = dst(&format!("shrink {run} --max-runs 60 --force -o {file} --json"), SUCCESS);
+    assert_contains(&sizes, &[r#""nodes":2"#]);
     assert_contains(&std::fs::read_to_string(file).unwrap(), &["quiet = ", r#"faults = ["swarm"]"#]);
     // The first run that fails may already have no fault to spare.
     assert!((1..=frozen).contains(&listed_faults()), "{whole}");

@@ -187,10 +187,10 @@ pub struct ProgramsReport {
     /// Whether the swarm of a cluster test has disturbed it, if it has one.
     #[doc(hidden)]
     pub is_disturbed: Option<bool>,
-    /// The number of nodes that a cluster test has added.
+    /// The number of nodes, with those that a cluster test has added.
     #[doc(hidden)]
     #[serde(default)]
-    pub added_nodes: u64,
+    pub nodes: u64,
 }
 
 /// What was measured during a run, and may differ when it is repeated.
@@ -361,7 +361,7 @@ impl Judged<'_> {
         let mut programs = std::mem::take(&mut self.ended.programs);
         programs.releases = releases();
         programs.is_disturbed = self.ended.prepared.injector.is_disturbed_by_draws();
-        programs.added_nodes = (self.ended.prepared.injector.node_count() - self.ended.prepared.nodes.len()) as u64;
+        programs.nodes = self.ended.prepared.nodes.len() as u64;
         failpoints::mention_in(&mut programs);
         programs.unmatched_replies = self.ended.finished.history.unmatched_replies();
         if let Some(notes) = &mut self.ended.prepared.attempt {

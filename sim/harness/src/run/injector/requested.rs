@@ -56,10 +56,6 @@ impl Injector {
         self.roster.borrow().nodes.clone()
     }
 
-    pub(crate) fn node_count(&self) -> usize {
-        self.roster.borrow().nodes.len()
-    }
-
     /// The positions of the nodes that targets select by name, role, group or zone, whether they are up or not.
     pub(crate) fn selected_by(&self, targets: &Targets) -> Vec<usize> {
         self.roster.borrow().selected_by(targets)

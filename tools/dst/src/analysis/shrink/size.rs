@@ -32,8 +32,7 @@ impl Size {
                 case.file.faults.len()
             } as u64,
             preemptions: report.programs.preemptions.len() as u64,
-            nodes: nodes::of(&case.file.system, entry).map_or(0, |nodes| nodes.len() as u64)
-                + report.programs.added_nodes,
+            nodes: nodes::of(&case.file.system, entry).map_or(0, |nodes| nodes.len() as u64).max(report.programs.nodes),
             clients: nodes::clients(&case.file.system, entry) as u64,
             operations: work::operations(report),
             virtual_ns: report.virtual_ns,
