@@ -110,7 +110,8 @@ pub fn frame(value: &impl Codec) -> Vec<u8> {
 
 /// Consumes one frame from the front of `input`, or returns `None` if that is incomplete or damaged.
 pub fn unframe<T: Codec>(input: &mut &[u8]) -> Option<T> {
-    let (length, checksum) = (u32::decode(input)?, u32::decode(input)?);
+    let length = u32::decode(input)?;
+    let checksum = u32::decode(input)?;
     let mut body = input.split_off(..length as usize).filter(|body| crc32(body) == checksum)?;
     T::decode(&mut body).filter(|_| body.is_empty())
 }

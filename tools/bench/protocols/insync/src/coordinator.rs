@@ -73,7 +73,8 @@ impl Coordinator {
         let survivors = |replicas: &[String]| -> Vec<String> {
             replicas.iter().filter(|&replica| self.alive.contains_key(replica)).cloned().collect()
         };
-        let (mut members, in_sync) = (survivors(&self.view.members), survivors(&self.view.in_sync));
+        let mut members = survivors(&self.view.members);
+        let in_sync = survivors(&self.view.in_sync);
         // Newcomers go last, so the first member is in sync if any is. If none is, we must wait for one to return.
         members.extend(self.alive.keys().filter(|&replica| !self.view.members.contains(replica)).cloned());
         if members != self.view.members && !in_sync.is_empty() {

@@ -34,7 +34,8 @@ fn random_below(limit: u64) -> u64 {
 
 /// Starts three clients, which read and append for this long. Their ids are fixed, so a test calls this only once.
 fn work_for(duration: Duration) -> JoinSet<()> {
-    let (history, end) = (History::new(Model::Kv), Instant::now() + duration);
+    let history = History::new(Model::Kv);
+    let end = Instant::now() + duration;
     let work = move |id| async move {
         let mut client = Client::new(id, COORDINATOR);
         for round in (0..).take_while(|_| Instant::now() < end) {
@@ -53,7 +54,8 @@ fn work_for(duration: Duration) -> JoinSet<()> {
 
 /// Extends and reads each key, and keeps trying for so long that the liveness check notices a cluster that is stuck.
 async fn check_recovery() {
-    let (history, end) = (History::new(Model::Kv), Instant::now() + 2 * RECOVERY_TIMEOUT);
+    let history = History::new(Model::Kv);
+    let end = Instant::now() + 2 * RECOVERY_TIMEOUT;
     let mut client = Client::new(0, COORDINATOR);
     for key in KEYS {
         for round in (0..).take_while(|_| Instant::now() < end) {
@@ -81,8 +83,10 @@ async fn swarm(cluster: Cluster) {
 #[cluster]
 async fn cut_off_primary(cluster: Cluster) {
     let (coordinator, replicas) = start(&cluster);
-    let (history, key) = (History::new(Model::Kv), KEYS[0]);
-    let (mut reader, mut writer) = (Client::new(4, COORDINATOR), Client::new(5, COORDINATOR));
+    let history = History::new(Model::Kv);
+    let key = KEYS[0];
+    let mut reader = Client::new(4, COORDINATOR);
+    let mut writer = Client::new(5, COORDINATOR);
     work_for(FAILURE_TIMEOUT).join_all().await;
     history.get(key).end(reader.get(key).await);
     let split = cluster.partition(replicas[0], [coordinator, replicas[1], replicas[2]]);
@@ -97,8 +101,10 @@ async fn cut_off_primary(cluster: Cluster) {
 #[cluster]
 async fn returning_primary(cluster: Cluster) {
     let (coordinator, replicas) = start(&cluster);
-    let (history, key) = (History::new(Model::Kv), KEYS[0]);
-    let (mut impatient, mut patient) = (Client::new(4, COORDINATOR), Client::new(5, COORDINATOR));
+    let history = History::new(Model::Kv);
+    let key = KEYS[0];
+    let mut impatient = Client::new(4, COORDINATOR);
+    let mut patient = Client::new(5, COORDINATOR);
     work_for(FAILURE_TIMEOUT).join_all().await;
     let split = cluster.partition(replicas[0], [coordinator, replicas[1], replicas[2]]);
     let write = async { history.append(key, "green;").end(impatient.append(key, "green;").await) };

@@ -86,7 +86,8 @@ impl Controller {
 
     async fn elect(&mut self, partition: usize, leader: NodeId, boot: u32) {
         let Assignment { version, epoch, isr, .. } = self.assignments[partition].clone();
-        let (version, epoch) = (version + 1, epoch + 1);
+        let version = version + 1;
+        let epoch = epoch + 1;
         self.assignments[partition] = Assignment { version, epoch, leader, boot, isr: isr.clone() };
         self.save().await;
         observe!(Elected { partition, epoch, leader, isr });

@@ -95,7 +95,8 @@ impl Leader {
                 offset
             }
             _ => {
-                let (offset, key) = (log.end(), request.op.key().to_owned());
+                let offset = log.end();
+                let key = request.op.key().to_owned();
                 self.sessions.insert(request.session, (request.number, offset));
                 log.append(vec![Record { epoch: self.assignment.epoch, request }], true).await;
                 observe!(Appended { partition: self.partition, offset, key });
@@ -153,7 +154,8 @@ impl Leader {
 
     fn send_proposal(&self) {
         let Some(isr) = self.proposal.clone() else { return };
-        let (partition, inbox) = (self.partition, self.inbox.clone());
+        let partition = self.partition;
+        let inbox = self.inbox.clone();
         let request = ControlRequest::AlterIsr { partition, version: self.assignment.version, isr };
         task::spawn(async move {
             if let Ok(mut assignments) = rpc::call::<Control>(controller(), &request, TICK).await {

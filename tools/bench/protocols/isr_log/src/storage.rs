@@ -52,7 +52,8 @@ impl Log {
     pub(crate) async fn open(partition: usize) -> Log {
         let path = format!("partition-{partition}.log");
         let bytes = read(&path).await.unwrap_or_default();
-        let (mut records, mut rest) = (Vec::new(), bytes.as_slice());
+        let mut records = Vec::new();
+        let mut rest = bytes.as_slice();
         while let Some((record, after)) = decode(&path, records.len(), rest) {
             records.push(record);
             rest = after;
