@@ -6,6 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use bytes::Bytes;
 use raft::driver::{Applies, Apply, Options, Raft, StartError};
 use raft::leader::ProposeError;
 use raft::membership::{Membership, NewMembers, Overview};
@@ -31,7 +32,7 @@ pub const PORTS: [u16; 2] = [1, 2];
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
     /// Append a command.
-    Append(Vec<u8>),
+    Append(Bytes),
     /// Return the last applied index, by ReadIndex or a lease.
     Read,
     /// Return the last applied index, by an entry of the log.
@@ -276,7 +277,7 @@ impl Host {
                 let hash = events::hash_of(&command);
                 self.propose(command, Some(hash), responder);
             }
-            Request::ReadByLog => self.propose(Vec::new(), None, responder),
+            Request::ReadByLog => self.propose(Bytes::new(), None, responder),
             Request::Status => {
                 responder.send(&Reply::Status(self.applied.get(), self.raft.overview()));
             }
@@ -302,11 +303,11 @@ impl Host {
     }
 
     /// Proposes an entry, and replies when it is applied. `command` is the hash of the command; a read has none.
-    fn propose(&self, bytes: Vec<u8>, command: Option<u64>, responder: Responder<LogService>) {
+    fn propose(&self, bytes: Bytes, command: Option<u64>, responder: Responder<LogService>) {
         if buggify!("raft.needless-refusal") {
             return responder.send(&Reply::Refused(None));
         }
-        match self.raft.propose(bytes.into()) {
+        match self.raft.propose(bytes) {
             Ok((index, term)) => {
                 let before = self.waiting.borrow_mut().insert(index, term, Call { command, index, term, responder });
                 if let Some(before) = before {

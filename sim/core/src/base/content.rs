@@ -7,9 +7,10 @@
 //! The same flag says what is noted for triggers: the [types of messages](super::message_type), and their whole values.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
+use rustc_hash::FxBuildHasher;
 use serde::Serialize;
 use twox_hash::XxHash3_64;
 
@@ -38,14 +39,16 @@ struct Wanted {
     values: bool,
 }
 
+/// A table by the hash of an encoding. std's hasher would change the hash keys that the code under test gets.
+type ByEncoding<T> = HashMap<u64, Arc<T>, FxBuildHasher>;
+
 // This state belongs to one run, but cannot be in its `World`, which is a higher layer than the codec. The `World`
 // calls `end` when it is dropped.
 thread_local! {
     /// A separate cell makes the test one instruction.
     static WANTED: Cell<Wanted> = const { Cell::new(Wanted { descriptions: false, types: false, values: false }) };
-    /// By hash. A `HashMap` would change the hash keys that the code under test gets.
-    static KNOWN: RefCell<BTreeMap<u64, Arc<Description>>> = const { RefCell::new(BTreeMap::new()) };
-    static VALUES: RefCell<BTreeMap<u64, Arc<Data>>> = const { RefCell::new(BTreeMap::new()) };
+    static KNOWN: RefCell<ByEncoding<Description>> = const { RefCell::new(HashMap::with_hasher(FxBuildHasher)) };
+    static VALUES: RefCell<ByEncoding<Data>> = const { RefCell::new(HashMap::with_hasher(FxBuildHasher)) };
 }
 
 /// Starts to collect descriptions on this thread.

@@ -9,9 +9,10 @@
 //! and the network looks the bytes up when they are sent.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::rc::Rc;
 
+use rustc_hash::FxBuildHasher;
 use serde::Serialize;
 use twox_hash::XxHash3_64;
 
@@ -31,9 +32,11 @@ pub struct MessageType(u32);
 struct Types {
     /// The name of each type.
     names: Vec<Rc<str>>,
-    by_name: BTreeMap<Rc<str>, MessageType>,
+    by_name: HashMap<Rc<str>, MessageType, FxBuildHasher>,
     /// By the hash of the bytes. If values of two types have the same encoding, the later one wins.
-    by_encoding: BTreeMap<u64, MessageType>,
+    by_encoding: HashMap<u64, MessageType, FxBuildHasher>,
+    /// The outline of the last value, whose buffers the next one reuses.
+    outline: Option<Builder>,
 }
 
 // As with the descriptions of `content`, this state belongs to one run, and ends with its world.
@@ -62,9 +65,19 @@ impl MessageType {
 
     /// The type of a value.
     pub(crate) fn of_value<T: Serialize + ?Sized>(value: &T) -> MessageType {
-        let mut builder = Builder::outline();
+        let mut builder = MessageType::begin_outline();
         let _ = value.serialize(&mut builder);
-        MessageType::named(builder.type_name())
+        MessageType::end_outline(builder)
+    }
+
+    fn begin_outline() -> Builder {
+        TYPES.with_borrow_mut(|types| types.outline.take()).unwrap_or_else(Builder::complete).into_outline()
+    }
+
+    fn end_outline(builder: Builder) -> MessageType {
+        let message_type = MessageType::named(builder.type_name());
+        TYPES.with_borrow_mut(|types| types.outline = Some(builder));
+        message_type
     }
 
     /// Notes that these bytes have this type.

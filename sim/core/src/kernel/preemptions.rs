@@ -8,9 +8,10 @@
 //! The seed draws the preemptions of a run by a [`Strategy`]. In addition it may choose one hit for a *stall*, which is
 //! a preemption that lasts much longer than the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::task::{Poll, Waker};
 
+use rustc_hash::FxBuildHasher;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -161,7 +162,7 @@ pub struct Preemptions {
     /// The key of the draws that choose the preemptions.
     key: Key,
     /// The hits by node and by the hash of the site.
-    hits: BTreeMap<(NodeId, u64), u64>,
+    hits: HashMap<(NodeId, u64), u64, FxBuildHasher>,
     /// The listed preemptions that are still to come, by the hash of their site and by their hit.
     due: BTreeMap<(u64, u64), Vec<ListedPreemption>>,
     /// How much of its allowance each node has used.
@@ -189,7 +190,7 @@ impl Preemptions {
             strategy: Strategy::draw(policy, key),
             breakpoints,
             key,
-            hits: BTreeMap::new(),
+            hits: HashMap::default(),
             due,
             spent: BTreeMap::new(),
             spent_in_bytecode: BTreeMap::new(),

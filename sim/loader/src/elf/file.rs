@@ -4,7 +4,7 @@
 //! modules of this directory perform. A *link-time address* is an address as the ELF file states it, before the file is
 //! loaded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::{self, Write};
 use std::ops::Range;
@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use object::LittleEndian as Le;
 use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64, SHT_DYNSYM};
 use object::read::elf::{FileHeader, ProgramHeader, SectionTable, Sym};
+use rustc_hash::FxBuildHasher;
 
 use super::Frame;
 use super::accesses::Accesses;
@@ -47,7 +48,7 @@ pub struct MappedFile {
     /// A cache of the frames at each address that has occurred in a backtrace.
     pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
     /// A cache of [`MappedFile::site_of_call`], by the offset of the return address in the file.
-    pub(crate) sites_of_calls: Mutex<BTreeMap<u64, Option<Arc<str>>>>,
+    pub(crate) sites_of_calls: Mutex<HashMap<u64, Option<Arc<str>>, FxBuildHasher>>,
     /// A cache of the normalized names of its functions.
     pub(crate) names: OnceLock<Vec<(String, Entry)>>,
     /// A cache of the functions with each name that a run has asked for.

@@ -4,7 +4,7 @@
 //! within the standard library, as in `Mutex::lock`. So the *site* of such a stop, by which a preemption is named, is
 //! the call in the program's own code that has led there.
 
-use std::collections::btree_map::Entry;
+use std::collections::hash_map::Entry;
 use std::sync::{Arc, PoisonError};
 
 use crate::arch::registers::RBP;

@@ -135,6 +135,6 @@ async fn read(cx: &seedbed::Client<Params>, client: &Client, within: Duration) {
 
 /// A text of that length which is not all the same.
 fn body(len: u64) -> String {
-    let start = rand::below(26) as u8;
-    (0..len).map(|i| char::from(b'a' + (start + (i % 26) as u8) % 26)).collect()
+    let start = rand::below(26) as usize;
+    "abcdefghijklmnopqrstuvwxyz".repeat(len as usize / 26 + 2)[start..][..len as usize].to_owned()
 }

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::pin::pin;
 use std::time::Duration;
 
+use bytes::Bytes;
 use kit::retry::{Attempt, Backoff, Pause, Route};
 use raft::membership::{NewMembers, Overview};
 use raft::testing::operator::{MembershipArgs, Progress, TransferArgs};
@@ -138,10 +139,10 @@ pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
 }
 
 /// A unique command of at least that many bytes.
-fn command(id: u64, bytes: u64) -> Vec<u8> {
+fn command(id: u64, bytes: u64) -> Bytes {
     let mut command = id.to_le_bytes().to_vec();
     command.resize(bytes.max(8) as usize, 0);
-    command
+    command.into()
 }
 
 fn servers() -> GroupId {

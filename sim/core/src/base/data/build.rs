@@ -91,10 +91,14 @@ impl Builder {
         Builder { room: Some(limit + 2), ..Builder::complete() }
     }
 
-    /// A builder that keeps only what [`Builder::type_name`] needs. It is a mode of this builder, because a second
-    /// serializer would compile every message type once more.
-    pub(crate) fn outline() -> Builder {
-        Builder { variants: Some(String::new()), ..Builder::complete() }
+    /// A builder with the buffers of this one, which keeps only what [`Builder::type_name`] needs. It is a mode of this
+    /// builder, because a second serializer would compile every message type once more.
+    pub(crate) fn into_outline(self) -> Builder {
+        let mut open = self.open;
+        let mut variants = self.variants.unwrap_or_default();
+        open.clear();
+        variants.clear();
+        Builder { open, variants: Some(variants), ..Builder::complete() }
     }
 
     /// The name of the [type](crate::base::message_type) of an outlined value.

@@ -26,7 +26,7 @@ impl Samples {
         let mut values = Vec::new();
         let is_complete = for_each_shape(&mut |explorer| {
             let Ok(value) = T::deserialize(explorer) else { return false };
-            let mut outline = Builder::outline();
+            let mut outline = Builder::complete().into_outline();
             let _ = value.serialize(&mut outline);
             let name = Some(outline.type_name()).filter(|name| !name.is_empty()).unwrap_or(UNNAMED);
             values.push((name.to_owned(), Data::of_message(&value)));
