@@ -30,6 +30,12 @@ impl Presets {
     }
 }
 
+/// The most bases that a scenario can have, each of which extends the next.
+const MAX_BASES: usize = 100;
+
+/// The most `[[fault]]` entries. A frozen run lists every firing, and rarely has more than a few thousand.
+const MAX_FAULTS: usize = 100_000;
+
 type Result<T> = std::result::Result<T, Vec<Diagnostic>>;
 
 /// A scenario together with the files that it names.
@@ -48,7 +54,7 @@ pub(super) fn compose(source: Source, home: &Path, presets: &Presets) -> Compose
     }
 
     let mut composer = Composer { home, presets, files: vec![source.clone()], chain: Vec::new() };
-    let mut merged = match composer.resolve(Path::new(source.path()), tree) {
+    let mut merged = match composer.resolve(Path::new(source.path()), tree).and_then(check_size) {
         Ok(merged) => merged,
         Err(problems) => {
             let source = Source::composed(source.path(), source.text(), composer.files, Vec::new());
@@ -101,6 +107,11 @@ impl Composer<'_> {
         if self.chain.contains(&self.canonical(&base_path)) {
             let problem = Diagnostic::error(format!("`{}` extends itself", base_path.display()));
             return Err(vec![problem.at(name.span()).label("this forms a cycle").help("remove one of the `extends`")]);
+        }
+
+        if self.chain.len() > MAX_BASES {
+            let problem = Diagnostic::error(format!("expected at most {MAX_BASES} levels of `extends`, found more"));
+            return Err(vec![problem.at(name.span()).help("merge some of the bases into one file")]);
         }
 
         // The spans of the base begin after those of all earlier files, so that a span also identifies its file.
@@ -185,6 +196,14 @@ impl Composer<'_> {
     fn canonical(&self, path: &Path) -> PathBuf {
         self.home.join(path).canonicalize().unwrap_or_else(|_| path.to_owned())
     }
+}
+
+/// Refuses a scenario with too many faults, before anything reads them.
+fn check_size(tree: Table) -> Result<Table> {
+    let faults = tree.get("fault").and_then(|list| list.get_ref().as_array()).unwrap_or_default();
+    let Some(excess) = faults.get(MAX_FAULTS) else { return Ok(tree) };
+    let title = format!("expected at most {MAX_FAULTS} faults, found {}", faults.len());
+    Err(vec![Diagnostic::error(title).at(excess.span()).help("let one entry fire repeatedly, with `every`")])
 }
 
 /// Refuses a saved run of an unknown format. This comes first, since any other key may have another meaning there.

@@ -40,10 +40,12 @@ pub struct ScenarioError {
 impl ScenarioError {
     /// Creates an error from the problems of a file. They are sorted by position, and duplicates are removed.
     pub fn new(source: Source, mut diagnostics: Vec<Diagnostic>) -> ScenarioError {
-        sort::by_key(&mut diagnostics, |diagnostic| diagnostic.span.as_ref().map_or(0, |span| span.start));
+        let start = |diagnostic: &Diagnostic| diagnostic.span.as_ref().map_or(0, |span| span.start);
+        sort::by_key(&mut diagnostics, start);
         let mut unique: Vec<Diagnostic> = Vec::with_capacity(diagnostics.len());
         for diagnostic in diagnostics {
-            if !unique.contains(&diagnostic) {
+            let mut at_same_place = unique.iter().rev().take_while(|earlier| start(earlier) == start(&diagnostic));
+            if at_same_place.all(|earlier| *earlier != diagnostic) {
                 unique.push(diagnostic);
             }
         }
@@ -73,7 +75,7 @@ impl ScenarioError {
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
         Place {
             path: file.path(),
-            line: Some(before.matches('\n').count() + 1),
+            line: Some(file.line_at(before.len())),
             column: Some(before[line_start..].chars().count() + 1),
         }
     }

@@ -37,12 +37,29 @@ const MAX_ERRORS: usize = 50;
 
 /// Validates a draft against its system. Without a system, only the checks that apply to every scenario are made.
 pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
+    examine_for(Purpose::Check, draft, system)
+}
+
+/// As [`examine`], for a draft that is about to run. It samples seeds only to complete or refute what the passes have
+/// found, because each run validates the draws of its own seed.
+#[doc(hidden)]
+pub fn examine_to_run(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
+    examine_for(Purpose::Run, draft, system)
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Purpose {
+    Check,
+    Run,
+}
+
+fn examine_for(purpose: Purpose, draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
     let description = system.map(DynSystem::description);
     let mut findings = DistinctProblems::default();
     let tree = draft.tree();
     let places = Places::of(tree);
     let mut warnings = Warnings::new(tree, &places);
-    let mut lint = |choices: Choices| {
+    let lint = |choices: Choices, findings: &mut DistinctProblems, warnings: &mut Warnings<'_>| {
         let Sample { plan, mut problems, suppressed, widest } = draft.read(choices, system.zip(description.as_ref()));
         let mut instance = None;
         if let (Some(plan), Some(system), Some(description)) = (&plan, system, &description) {
@@ -57,11 +74,17 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
         }
         (widest, plan.is_none_or(|plan| !plan.draws.is_empty()))
     };
-    let (widest, has_draws) = lint(Choices::Pass(0));
+    let (widest, has_draws) = lint(Choices::Pass(0), &mut findings, &mut warnings);
     // Without draws, all samples are the same.
     if has_draws || widest > 1 {
-        for choices in (1..widest.min(MAX_PASSES)).map(Choices::Pass).chain((0..SEEDS).map(Choices::Seed)) {
-            lint(choices);
+        for pass in 1..widest.min(MAX_PASSES) {
+            lint(Choices::Pass(pass), &mut findings, &mut warnings);
+        }
+        for seed in 0..SEEDS {
+            if purpose == Purpose::Run && findings.all.is_empty() && warnings.is_empty() {
+                break;
+            }
+            lint(Choices::Seed(seed), &mut findings, &mut warnings);
         }
     }
     if !findings.all.is_empty() {

@@ -106,9 +106,14 @@ fn table_in<'t>(value: &'t Spanned<Value>, span: &Range<usize>) -> Option<&'t Ta
     match value.get_ref() {
         Value::Table(table) if value.span() == *span => Some(table),
         Value::Table(table) => table_at(table, span),
-        Value::Array(array) => array.iter().find_map(|value| table_in(value, span)),
+        Value::Array(array) => table_in(element_around(array, span)?, span),
         _ => None,
     }
+}
+
+/// The only element of a list that can have a part with this span: the last one that begins before it.
+pub(super) fn element_around<'t>(list: &'t [Spanned<Value>], span: &Range<usize>) -> Option<&'t Spanned<Value>> {
+    list[..list.partition_point(|element| element.span().start <= span.start)].last()
 }
 
 /// The span of the last key of a path.

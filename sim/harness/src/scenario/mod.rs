@@ -60,7 +60,7 @@ pub use counters::{
 pub(crate) use draw::setup_seed;
 pub use error::{Place, ScenarioError, suggest, suggest_closest};
 #[doc(hidden)]
-pub use examine::{Examined, examine};
+pub use examine::{Examined, examine, examine_to_run};
 #[doc(hidden)]
 pub use fault_rule::{Every, FOREVER_NS, FaultRule};
 #[doc(hidden)]

@@ -22,7 +22,7 @@ use super::plan::{Plan, WorkloadTable};
 use super::recovery::{Recovery, Suppressed};
 use super::rules::MainLength;
 use super::source::Source;
-use super::swarm::Generator;
+use super::swarm::{self, Generator};
 use super::{entries, listed, locate, paths, rules, translate};
 use crate::document::{self, ErrorKind, ReadError, Table};
 use crate::system::{Description, DynSystem};
@@ -260,8 +260,18 @@ impl Scenario {
         }
     }
 
+    /// As [`Scenario::of`], for a draft that another process has validated. It reads only one alternative of each draw.
+    #[doc(hidden)]
+    pub fn of_valid(draft: &Draft) -> Result<Scenario, ScenarioError> {
+        let Sample { plan, problems, .. } = draft.read(Choices::Pass(0), None);
+        plan.map(|plan| Scenario::validated(draft, plan)).ok_or_else(|| draft.error(problems))
+    }
+
     /// The scenario of a valid draft. `plan` is any of its plans, made without a system.
     pub(super) fn validated(draft: &Draft, plan: Plan) -> Scenario {
+        if plan.swarm.is_some() {
+            swarm::read_template();
+        }
         Scenario {
             system: plan.system_name().into(),
             description: plan.description.as_str().into(),
@@ -378,8 +388,10 @@ pub(super) struct DistinctProblems {
 impl DistinctProblems {
     /// Adds the problems of another sample.
     pub(super) fn add(&mut self, problems: Vec<Diagnostic>) {
+        let spans = self.all.iter().filter_map(|known| known.span.as_ref());
+        let spans = BTreeSet::from_iter(spans.map(|span| (span.start, span.end)));
         let known = |problem: &Diagnostic| match &problem.span {
-            Some(span) => self.all.iter().any(|known| known.span.as_ref() == Some(span)),
+            Some(span) => spans.contains(&(span.start, span.end)),
             None => self.all.iter().any(|known| known.title == problem.title),
         };
         let new: Vec<Diagnostic> = problems.into_iter().filter(|problem| !known(problem)).collect();

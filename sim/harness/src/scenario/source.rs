@@ -13,6 +13,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use check::sort;
 use serde::{Deserialize, Serialize};
 
 use super::error::Diagnostic;
@@ -27,9 +28,12 @@ const MAX_MIB: u64 = 16;
 pub struct Source {
     path: Arc<str>,
     text: Arc<str>,
+    /// The offset of each line feed in the text.
+    line_ends: Arc<[usize]>,
     /// The files of which the text is composed, or none.
     files: Arc<[Source]>,
-    /// The origin of each key and value in the text. If this is empty, all spans refer to the original files already.
+    /// The origin of each key and value, in the order of the text. If this is empty, all spans refer to the original
+    /// files already.
     spans: Arc<[SpanOrigin]>,
 }
 
@@ -47,8 +51,10 @@ impl Source {
         Source::composed(path, text, Vec::new(), Vec::new())
     }
 
-    pub(super) fn composed(path: &str, text: &str, files: Vec<Source>, spans: Vec<SpanOrigin>) -> Source {
-        Source { path: path.into(), text: text.into(), files: files.into(), spans: spans.into() }
+    pub(super) fn composed(path: &str, text: &str, files: Vec<Source>, mut spans: Vec<SpanOrigin>) -> Source {
+        sort::by_key(&mut spans, |origin| origin.composed.start);
+        let line_ends = text.match_indices('\n').map(|(offset, _)| offset).collect();
+        Source { path: path.into(), text: text.into(), line_ends, files: files.into(), spans: spans.into() }
     }
 
     /// Reads a scenario file. An unreadable file gives an empty text and a diagnostic.
@@ -111,7 +117,10 @@ impl Source {
 
         // A list such as `[[fault]]` has the same span as its first entry. Searching backwards prefers the entry.
         let contains = |origin: &&SpanOrigin| origin.composed.start <= span.start && span.end <= origin.composed.end;
-        let smallest = self.spans.iter().rev().filter(contains).min_by_key(|origin| origin.composed.len());
+        let earlier = &self.spans[..self.spans.partition_point(|origin| origin.composed.start <= span.start)];
+        let start = earlier.iter().rfind(contains).map(|origin| origin.composed.start);
+        let innermost = earlier.iter().rev().take_while(|origin| Some(origin.composed.start) >= start);
+        let smallest = innermost.filter(contains).min_by_key(|origin| origin.composed.len());
         match smallest {
             Some(origin) if !span.is_empty() => origin.original.clone(),
             // A span without an origin is shown at the beginning of the scenario's own file.
@@ -122,7 +131,12 @@ impl Source {
     /// The path of the file in which a span of the text begins, and its line there, from 1.
     pub(crate) fn line_of(&self, span: &Range<usize>) -> (&str, usize) {
         let (file, span) = self.locate(span);
-        (file.path(), 1 + file.text.bytes().take(span.start).filter(|byte| *byte == b'\n').count())
+        (file.path(), file.line_at(span.start))
+    }
+
+    /// The line of an offset in this source's own text, from 1.
+    pub(super) fn line_at(&self, offset: usize) -> usize {
+        1 + self.line_ends.partition_point(|end| *end < offset)
     }
 }
 

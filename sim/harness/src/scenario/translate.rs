@@ -6,10 +6,14 @@ use super::counters::help_for_metric;
 use super::error::{Diagnostic, suggest};
 use crate::document::{self, ErrorKind, ReadError, SyntaxError, Table};
 
+/// A text with more errors is no scenario at all, but a log, for example.
+const MAX_SYNTAX_ERRORS: usize = 100;
+
 /// The tree of a text, and its syntax errors. All spans count from `offset`.
 pub(super) fn parse(text: &str, offset: usize) -> (Table, Vec<Diagnostic>) {
     let (tree, mut errors) = document::parse(text, offset);
     let mut lines = Set::new();
+    errors.truncate(MAX_SYNTAX_ERRORS);
     // Further errors on the same line come from the parser's recovery.
     errors.retain(|error| lines.insert(text.bytes().take(error.span().start - offset).filter(|&b| b == b'\n').count()));
     (tree, errors.iter().map(syntax).collect())

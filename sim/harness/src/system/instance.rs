@@ -120,7 +120,9 @@ pub struct ClientSlot {
 
 impl<S: System> DynSystem for S {
     fn description(&self) -> Description {
-        let description = Manifest::of(self).shared.description;
+        let Manifest { shared, message_names, .. } = Manifest::of(self);
+        let mut description = shared.description;
+        description.messages.extend(message_names.iter().flat_map(|names| names()));
         Description { failpoints: description.failpoints(), ..description }
     }
 

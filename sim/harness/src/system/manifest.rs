@@ -1,5 +1,6 @@
 //! The manifest: the declarations of a system.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -106,6 +107,8 @@ pub struct Manifest<S: System> {
     pub(super) shared: Shared,
     pub(super) roles: Vec<Role<S::Params>>,
     pub(super) client_role: Option<String>,
+    /// The names in each type of message. They are slow to find, and only a description needs them.
+    pub(super) message_names: Vec<fn() -> BTreeSet<&'static str>>,
     pub(super) workloads: Vec<Task<S::Params>>,
     pub(super) actions: Vec<Task<S::Params>>,
     pub(super) preconditions: Vec<(String, Precondition<S::Params>)>,
@@ -122,6 +125,7 @@ impl<S: System> Manifest<S> {
             shared: Shared::default(),
             roles: Vec::new(),
             client_role: None,
+            message_names: Vec::new(),
             workloads: Vec::new(),
             actions: Vec::new(),
             preconditions: Vec::new(),
@@ -261,7 +265,7 @@ impl<S: System> Manifest<S> {
     /// # }
     /// ```
     pub fn messages<T: Serialize + DeserializeOwned>(&mut self) -> &mut Self {
-        self.shared.description.messages.extend(names_in::<T>());
+        self.message_names.push(names_in::<T>);
         self.shared.description.message_samplers.push(Samples::of::<T>);
         self
     }

@@ -9,12 +9,12 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use seedbed::Scenario;
 use seedbed::host::DynExecutable;
 use seedbed::host::image::image_named;
 use seedbed::scenario::{Diagnostic, Draft, Replay, ScenarioError, suggest};
 use seedbed::system::Description;
 use seedbed::tally::Expectations;
+use seedbed::{DynSystem, Scenario};
 use twox_hash::XxHash3_128;
 
 use crate::base::exit::{BadInput, BadScenarios};
@@ -258,7 +258,7 @@ pub(crate) fn load_as<'a>(path: &Path, system: &str, registry: &'a Registry<'_>)
 
 /// As [`load_one`], for a text that has been read.
 pub(crate) fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
-    let Examined { entry, scenario, findings } = examine_draft(draft, registry);
+    let Examined { entry, scenario, findings } = examine_draft(draft, registry, seedbed::scenario::examine_to_run);
     if findings.has_errors() {
         return Err(findings);
     }
@@ -298,7 +298,7 @@ pub(crate) struct Examined<'a> {
 
 /// Reads a scenario file and validates it against its system.
 pub(crate) fn examine<'a>(path: &Path, registry: &'a Registry<'_>) -> Examined<'a> {
-    examine_draft(&Draft::load(path, presets()), registry)
+    examine_draft(&Draft::load(path, presets()), registry, seedbed::scenario::examine)
 }
 
 /// Returns an error for each command of a scenario that this host cannot run. The first missing mount is reported only
@@ -377,10 +377,13 @@ fn help_for_own_crate(name: &str) -> Option<String> {
     (package == name).then(|| help.to_owned())
 }
 
-fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> {
+fn examine_draft<'a>(
+    draft: &Draft,
+    registry: &'a Registry<'_>,
+    examine: fn(&Draft, Option<&dyn DynSystem>) -> seedbed::scenario::Examined,
+) -> Examined<'a> {
     let entry = registry.of(draft);
-    let seedbed::scenario::Examined { scenario, mut findings } =
-        seedbed::scenario::examine(draft, entry.map(|entry| entry.system));
+    let seedbed::scenario::Examined { scenario, mut findings } = examine(draft, entry.map(|entry| entry.system));
 
     // The commands of a valid scenario must exist on this host, unless a bundle has copies of them.
     let is_in_bundle = || Path::new(draft.source().path()).with_file_name(inputs::MANIFEST).exists();

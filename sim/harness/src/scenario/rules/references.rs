@@ -4,9 +4,9 @@
 //! `same_as`. The other rule must exist and have what is asked of it, and rules must not wait for each other in a
 //! cycle.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use seedbed_core::base::collections::{Map, Set};
 use toml::Spanned;
 
 use super::Validator;
@@ -20,10 +20,10 @@ use crate::scenario::when::{Edge, Trigger, Until, When};
 impl Validator<'_> {
     /// Checks that names are unique, and that each reference is to a fault that can serve it.
     pub(super) fn check_references(&mut self) {
-        let mut rules: Map<&str, &FaultRule> = Map::new();
+        let mut by_name = BTreeMap::new();
         for rule in &self.plan.faults {
             let Some(name) = &rule.name else { continue };
-            let earlier = rules.insert(name.get_ref(), rule);
+            let earlier = by_name.insert(name.get_ref().as_str(), rule);
             if earlier.is_some() {
                 let help =
                     "give each fault a unique name; an unnamed fault is named after its position, such as `fault-1`";
@@ -31,6 +31,7 @@ impl Validator<'_> {
             }
         }
 
+        let rules = Rules::new(by_name);
         for rule in &self.plan.faults {
             let Some(name) = &rule.name else { continue };
             if let Some(after) = &rule.after {
@@ -58,13 +59,7 @@ impl Validator<'_> {
     }
 
     /// Checks each `field(..)` in the targets of the fault `name`.
-    fn check_fields_in_targets(
-        &mut self,
-        name: &str,
-        targets: &Targets,
-        within: &Range<usize>,
-        rules: &Map<&str, &FaultRule>,
-    ) {
+    fn check_fields_in_targets(&mut self, name: &str, targets: &Targets, within: &Range<usize>, rules: &Rules<'_>) {
         for target in &targets.0 {
             for field in target.fields() {
                 self.check_has_fields(field.rule.as_deref().unwrap_or(name), self.span_of(target, within), rules);
@@ -73,9 +68,9 @@ impl Validator<'_> {
     }
 
     /// Checks that the fault with this name fires at something that has fields.
-    fn check_has_fields(&mut self, name: &str, span: Range<usize>, rules: &Map<&str, &FaultRule>) {
-        let Some(rule) = rules.get(name) else {
-            self.report_unknown_fault(name, span, rules.keys().copied());
+    fn check_has_fields(&mut self, name: &str, span: Range<usize>, rules: &Rules<'_>) {
+        let Some(rule) = rules.by_name.get(name) else {
+            self.report_unknown_fault(name, span, rules.by_name.keys().copied());
             return;
         };
         let has_fields = rule.when.as_ref().is_some_and(|when| when.get_ref().has_fields());
@@ -86,7 +81,7 @@ impl Validator<'_> {
     }
 
     /// Checks that the `when` and the `until` of the fault `name` do not wait for their own consequences.
-    fn check_cycles_of_triggers(&mut self, name: &str, rule: &FaultRule, rules: &Map<&str, &FaultRule>) {
+    fn check_cycles_of_triggers(&mut self, name: &str, rule: &FaultRule, rules: &Rules<'_>) {
         if let Some(when) = &rule.when
             && awaited_by_fields(rule, Edge::When).into_iter().any(|first| depends_on(first, Stage::Begin(name), rules))
         {
@@ -105,12 +100,12 @@ impl Validator<'_> {
     }
 
     /// Checks the targets that name a *party* to a firing of a rule: `node(cut)`, `peer(cut)` and `victims(cut)`.
-    fn check_parties(&mut self, targets: &Targets, within: &Range<usize>, rules: &Map<&str, &FaultRule>) {
+    fn check_parties(&mut self, targets: &Targets, within: &Range<usize>, rules: &Rules<'_>) {
         for target in &targets.0 {
             for (party, name) in target.references() {
                 let span = self.span_of(target, within);
-                let Some(rule) = rules.get(name) else {
-                    self.report_unknown_fault(name, span, rules.keys().copied());
+                let Some(rule) = rules.by_name.get(name) else {
+                    self.report_unknown_fault(name, span, rules.by_name.keys().copied());
                     continue;
                 };
                 self.check_party(party, name, rule, span);
@@ -142,7 +137,7 @@ impl Validator<'_> {
     }
 
     /// Checks the `after` of the fault `name`.
-    fn check_after(&mut self, name: &Spanned<String>, after: &Spanned<After>, rules: &Map<&str, &FaultRule>) {
+    fn check_after(&mut self, name: &Spanned<String>, after: &Spanned<After>, rules: &Rules<'_>) {
         let other = self.check_reference(name, &Spanned::new(after.span(), after.get_ref().rule().to_owned()), rules);
         if other.is_some() && depends_on(Stage::of(after.get_ref()), Stage::Begin(name.get_ref()), rules) {
             let help = "trigger one of them with `at`, `every` or `when`";
@@ -151,7 +146,7 @@ impl Validator<'_> {
     }
 
     /// Checks the `while` of the fault `name`.
-    fn check_while(&mut self, name: &Spanned<String>, during: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
+    fn check_while(&mut self, name: &Spanned<String>, during: &Spanned<String>, rules: &Rules<'_>) {
         let Some(other) = self.check_reference(name, during, rules) else { return };
         if other.what.get_ref().all().iter().all(|what| what.is_momentary()) {
             let title = format!("`{during}` is never active: it has no duration");
@@ -167,15 +162,15 @@ impl Validator<'_> {
         &mut self,
         name: &Spanned<String>,
         other: &Spanned<String>,
-        rules: &Map<&str, &'r FaultRule>,
+        rules: &Rules<'r>,
     ) -> Option<&'r FaultRule> {
         if other == name {
             self.report("a fault waits for itself", other.span(), "expected the name of another fault", "");
             return None;
         }
-        let rule = rules.get(other.get_ref().as_str()).copied();
+        let rule = rules.by_name.get(other.get_ref().as_str()).copied();
         if rule.is_none() {
-            let others = rules.keys().copied().filter(|known| known != name.get_ref());
+            let others = rules.by_name.keys().copied().filter(|known| known != name.get_ref());
             self.report_unknown_fault(other.get_ref(), other.span(), others);
         }
         rule
@@ -209,33 +204,64 @@ impl Stage<'_> {
 }
 
 /// Whether `first` cannot be reached without `needed`. This is a depth-first search through all that `first` waits for.
-fn depends_on<'a>(first: Stage<'a>, needed: Stage<'a>, rules: &Map<&'a str, &'a FaultRule>) -> bool {
-    let mut seen = Set::new();
+fn depends_on<'a>(first: Stage<'a>, needed: Stage<'a>, rules: &Rules<'a>) -> bool {
+    let mut seen = BTreeSet::new();
     let mut to_visit = vec![first];
     while let Some(stage) = to_visit.pop() {
         if stage == needed {
             return true;
         }
-        let is_new = seen.insert(stage);
-        if !is_new {
-            continue;
-        }
-
-        let (Stage::Begin(name) | Stage::End(name)) = stage;
-        let Some(&rule) = rules.get(name) else { continue };
-        match stage {
-            Stage::Begin(_) => {
-                to_visit.extend(rule.after.iter().map(|other| Stage::of(other.get_ref())));
-                to_visit.extend(rule.during.iter().map(|other| Stage::Begin(other.get_ref())));
-                to_visit.extend(awaited_by_fields(rule, Edge::When));
-            }
-            Stage::End(_) => {
-                to_visit.push(Stage::Begin(name));
-                to_visit.extend(awaited_by_until(rule));
-            }
+        if rules.stuck.contains(&stage) && seen.insert(stage) {
+            to_visit.extend(rules.awaited_by(stage));
         }
     }
     false
+}
+
+/// The faults that have names.
+struct Rules<'a> {
+    by_name: BTreeMap<&'a str, &'a FaultRule>,
+    /// The stages that are in a cycle or wait for one. Searching only these keeps a long chain of faults cheap.
+    stuck: BTreeSet<Stage<'a>>,
+}
+
+impl<'a> Rules<'a> {
+    fn new(by_name: BTreeMap<&'a str, &'a FaultRule>) -> Rules<'a> {
+        let mut rules = Rules { by_name, stuck: BTreeSet::new() };
+        // Kahn's algorithm: a stage is free once all that it waits for are.
+        let mut blockers: BTreeMap<Stage<'a>, usize> = BTreeMap::new();
+        let mut waiters: BTreeMap<Stage<'a>, Vec<Stage<'a>>> = BTreeMap::new();
+        for stage in rules.by_name.keys().flat_map(|name| [Stage::Begin(name), Stage::End(name)]) {
+            for awaited in rules.awaited_by(stage) {
+                *blockers.entry(stage).or_default() += 1;
+                waiters.entry(awaited).or_default().push(stage);
+            }
+        }
+        let mut free = Vec::from_iter(waiters.keys().copied().filter(|stage| !blockers.contains_key(stage)));
+        while let Some(stage) = free.pop() {
+            for waiter in waiters.remove(&stage).unwrap_or_default() {
+                let left = blockers.entry(waiter).or_default();
+                *left -= 1;
+                free.extend((*left == 0).then_some(waiter));
+            }
+        }
+        rules.stuck.extend(blockers.into_iter().filter(|(_, left)| *left > 0).map(|(stage, _)| stage));
+        rules
+    }
+
+    /// The stages that must come before this one.
+    fn awaited_by(&self, stage: Stage<'a>) -> Vec<Stage<'a>> {
+        let (Stage::Begin(name) | Stage::End(name)) = stage;
+        let Some(&rule) = self.by_name.get(name) else { return Vec::new() };
+        match stage {
+            Stage::Begin(_) => {
+                let after = rule.after.iter().map(|other| Stage::of(other.get_ref()));
+                let during = rule.during.iter().map(|other| Stage::Begin(other.get_ref()));
+                after.chain(during).chain(awaited_by_fields(rule, Edge::When)).collect()
+            }
+            Stage::End(_) => [Stage::Begin(name)].into_iter().chain(awaited_by_until(rule)).collect(),
+        }
+    }
 }
 
 /// What must have happened before the `where` of a trigger can match.

@@ -54,6 +54,11 @@ pub(super) const PREFIX: &str = "swarm-";
 /// The name of the rule that takes a node down for good, without [`PREFIX`].
 const PERMANENT_FAILURE: &str = "permanent-failure";
 
+/// Reads the template for native systems now, so that a process which forks for each run does that only once.
+pub(super) fn read_template() {
+    Template::for_system(false);
+}
+
 /// Whether a swarm might generate a rule with this name for some seed.
 pub(super) fn may_generate(name: &str, description: &Description) -> bool {
     let Some(name) = name.strip_prefix(PREFIX) else { return false };

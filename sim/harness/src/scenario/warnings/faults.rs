@@ -20,7 +20,7 @@ use crate::scenario::action::{Action, What};
 use crate::scenario::conditions::values::unwrapped;
 use crate::scenario::error::{Diagnostic, suggest_closest};
 use crate::scenario::fault_rule::{Every, FaultRule};
-use crate::scenario::locate::{Item, table_at, value_at};
+use crate::scenario::locate::{Item, element_around, table_at, value_at};
 use crate::scenario::target::{Count, Target, Targets};
 use crate::scenario::when::{Trigger, When};
 
@@ -63,8 +63,9 @@ impl Linter<'_, '_> {
 
     /// Warns of a `for` if none of the rule's alternatives has a duration. `action` is the span of its `do`.
     fn lint_duration(&mut self, alternatives: &[&What], action: Range<usize>) {
-        let mut entries = self.warnings.entries("fault");
-        let entry = entries.find(|entry| entry.get("do").is_some_and(|value| value.span() == action));
+        let entries = self.warnings.tree.get("fault").and_then(|list| list.get_ref().as_array()).unwrap_or_default();
+        let entry = element_around(entries, &action).map(Spanned::get_ref);
+        let entry = entry.filter(|entry| entry.get("do").is_some_and(|value| value.span() == action));
         let place = entry.and_then(|entry| entry.get("for")).map_or(action, Spanned::span);
         let applies = alternatives.iter().all(|what| what.is_momentary());
         self.warn_if(place, "for", applies, || {

@@ -10,10 +10,11 @@ mod faults;
 mod forever;
 mod windows;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use seedbed_core::base::Phase;
-use seedbed_core::base::collections::{Map, Set};
+use seedbed_core::base::collections::Set;
 use seedbed_core::fault::Fault;
 use toml::Spanned;
 
@@ -33,7 +34,7 @@ use crate::system::{Description, Instance};
 pub(super) struct Warnings<'a> {
     tree: &'a Table,
     places: &'a Places<'a>,
-    verdicts: Map<Topic, Verdict>,
+    verdicts: BTreeMap<Topic, Verdict>,
     /// The phases that the system suggests a workload for.
     suggested: Set<Phase>,
     frozen: bool,
@@ -65,7 +66,7 @@ struct Linter<'w, 'a> {
 
 impl<'a> Warnings<'a> {
     pub(super) fn new(tree: &'a Table, places: &'a Places<'a>) -> Warnings<'a> {
-        Warnings { tree, places, verdicts: Map::new(), suggested: Set::new(), frozen: false }
+        Warnings { tree, places, verdicts: BTreeMap::new(), suggested: Set::new(), frozen: false }
     }
 
     /// Lints one sample of the scenario.
@@ -99,18 +100,21 @@ impl<'a> Warnings<'a> {
             return Vec::new();
         }
         self.lint_never_enabled();
+        self.unrefuted().cloned().collect()
+    }
 
+    /// Whether the samples so far leave nothing that a further sample could refute.
+    pub(super) fn is_empty(&self) -> bool {
+        self.frozen || self.unrefuted().next().is_none()
+    }
+
+    fn unrefuted(&self) -> impl Iterator<Item = &Diagnostic> {
         // A swarm has the same rules for all systems, and some of them are idle in most.
         let generated = self.tree.get("swarm").map(Spanned::span);
-        let mut all = Vec::new();
-        for verdict in self.verdicts.into_values() {
-            if let Verdict::Warn(warning) = verdict
-                && warning.span != generated
-            {
-                all.push(*warning);
-            }
-        }
-        all
+        self.verdicts.values().filter_map(move |verdict| match verdict {
+            Verdict::Warn(warning) if warning.span != generated => Some(&**warning),
+            _ => None,
+        })
     }
 
     /// Records a warning of this sample, or refutes the warning with `None`.
@@ -254,7 +258,7 @@ impl Linter<'_, '_> {
         }
     }
 
-    fn lint_expectations(&mut self, table: &str, expected: &std::collections::BTreeMap<String, Bounds>) {
+    fn lint_expectations(&mut self, table: &str, expected: &BTreeMap<String, Bounds>) {
         let plan = self.plan;
         let actions = || plan.faults.iter().flat_map(|rule| rule.what.get_ref().all());
         for (name, bounds) in expected {
