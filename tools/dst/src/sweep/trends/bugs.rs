@@ -11,7 +11,7 @@ use check::sort;
 use serde::Serialize;
 
 use super::commits::{Commit, CommitId};
-use super::evidence::{self, Comparison, Sample};
+use super::evidence::{self, Comparison, Distinct, Sample};
 use super::record::Sighting;
 use crate::base::seeds::SeedSet;
 
@@ -126,16 +126,7 @@ fn derive_bug(commits: &[Commit], (system, signature): (&str, &str), sightings: 
     let (first, _) = sightings[0];
     let (last, sighting) = sightings[sightings.len() - 1];
 
-    // A new outbreak begins wherever the commits between two sightings were enough to call the bug fixed.
-    let mut since = first;
-    for pair in sightings.windows(2) {
-        let (seen, _) = pair[0];
-        let (again, _) = pair[1];
-        if again > seen + 1 && evidence::is_fixed(&Outbreak::new(&all, since..seen + 1).comparisons(again)) {
-            since = again;
-        }
-    }
-
+    let since = last_return(&all, sightings);
     let outbreak = Outbreak::new(&all, since..last + 1);
     let absence = (last + 1 < commits.len()).then(|| outbreak.absence(commits));
     let state = match &absence {
@@ -175,12 +166,43 @@ fn derive_bug(commits: &[Commit], (system, signature): (&str, &str), sightings: 
     }
 }
 
+/// The commit at which the last outbreak of a bug began. A new one begins wherever the commits between two sightings
+/// were enough to call the bug fixed.
+fn last_return(tracks: &[Track<'_>], sightings: &[(usize, &Sighting)]) -> usize {
+    let (mut since, _) = sightings[0];
+    // The seeds of each track in the commits `since..counted`. Counting them anew for each gap would be quadratic.
+    let mut counted = since;
+    let mut before = vec![Distinct::default(); tracks.len()];
+    for pair in sightings.windows(2) {
+        let (seen, _) = pair[0];
+        let (again, _) = pair[1];
+        if again <= seen + 1 {
+            continue;
+        }
+        let mut comparisons = Vec::new();
+        for (track, before) in tracks.iter().zip(&mut before) {
+            track.tested(counted..seen + 1).for_each(|swept| before.add(&swept.sample));
+            if before.sum.failed > 0 {
+                let after = track.seeds(seen + 1..again).tried;
+                comparisons.push(Comparison { before: before.sum, after, is_frozen: track.is_frozen });
+            }
+        }
+        counted = seen + 1;
+        if evidence::is_fixed(&comparisons) {
+            since = again;
+            counted = again;
+            before.fill(Distinct::default());
+        }
+    }
+    since
+}
+
 /// All sweeps of one scenario, as far as they concern one bug.
 struct Track<'a> {
     path: &'a str,
     /// Whether the scenario had only a single, fixed run in every sweep.
     is_frozen: bool,
-    /// Sorted by their first seed.
+    /// In the order of their commits.
     swept: Vec<Swept>,
 }
 
@@ -223,12 +245,12 @@ impl<'a> Track<'a> {
                 track.swept.push(Swept { at, sample, hash: scenario.hash });
             }
         }
-        sort::by_key(&mut track.swept, |swept| swept.sample.seeds.bounds().start);
         track
     }
 
     fn within(&self, commits: Range<usize>) -> impl Iterator<Item = &Swept> {
-        self.swept.iter().filter(move |swept| commits.start <= swept.at && swept.at < commits.end)
+        let first = self.swept.partition_point(|swept| swept.at < commits.start);
+        self.swept[first..].iter().take_while(move |swept| swept.at < commits.end)
     }
 
     /// The sweeps of these commits in which some run could have shown the bug.

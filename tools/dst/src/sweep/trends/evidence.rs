@@ -5,6 +5,9 @@
 //! is. This is the conditional test of two rates: Przyborowski and Wilenski, "Homogeneity of results in testing samples
 //! from Poisson series", Biometrika 31, 1940. Scenarios are independent, so their probabilities multiply.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use crate::base::seeds::SeedSet;
 
 /// The confidence at which a bug is called fixed, in percent.
@@ -29,28 +32,62 @@ pub(super) struct Seeds {
     pub tried: u64,
 }
 
-/// Counts each seed once. The samples are sorted by their first seed.
+/// Counts each seed of some samples once.
 ///
 /// A record does not say which seeds failed. So where samples overlap, both numbers are lower bounds.
-pub(super) fn distinct<'a>(samples: impl Iterator<Item = &'a Sample>) -> Seeds {
-    let mut samples = samples.peekable();
-    let mut sum = Seeds::default();
-    while let Some(first) = samples.next() {
-        let tried = |sample: &Sample| sample.seeds.len().saturating_sub(sample.blind);
-        // Merge the samples whose ranges overlap. In the worst case, their failing seeds coincide and their blind seeds
-        // do not. Even then, the union has tried at least as many seeds as any single sample.
-        let mut union = first.clone();
-        let mut most_tried = tried(first);
-        while let Some(next) = samples.next_if(|next| next.seeds.bounds().start < union.seeds.bounds().end) {
-            union.seeds = SeedSet::of(union.seeds.ranges().chain(next.seeds.ranges()));
-            union.failed = union.failed.max(next.failed);
-            union.blind += next.blind;
-            most_tried = most_tried.max(tried(next));
-        }
-        sum.failed += union.failed;
-        sum.tried += tried(&union).max(most_tried);
+#[derive(Clone, Default)]
+pub(super) struct Distinct {
+    /// The unions of the samples whose ranges overlap, by their first seed.
+    unions: BTreeMap<u64, Union>,
+    pub sum: Seeds,
+}
+
+/// In the worst case, the failing seeds of overlapping samples coincide and their blind seeds do not. Even then, the
+/// union has tried at least as many seeds as any single sample.
+#[derive(Clone)]
+struct Union {
+    sample: Sample,
+    most_tried: u64,
+}
+
+impl Sample {
+    fn tried(&self) -> u64 {
+        self.seeds.len().saturating_sub(self.blind)
     }
-    sum
+}
+
+impl Union {
+    fn tried(&self) -> u64 {
+        self.sample.tried().max(self.most_tried)
+    }
+}
+
+impl Distinct {
+    pub(super) fn add(&mut self, sample: &Sample) {
+        let mut union = Union { sample: sample.clone(), most_tried: sample.tried() };
+        let Range { start, end } = sample.seeds.bounds();
+        while let Some((&first, last)) = self.unions.range(..end).next_back()
+            && last.sample.seeds.bounds().end > start
+            && let Some(other) = self.unions.remove(&first)
+        {
+            self.sum.failed -= other.sample.failed;
+            self.sum.tried -= other.tried();
+            union.sample.seeds = SeedSet::of(union.sample.seeds.ranges().chain(other.sample.seeds.ranges()));
+            union.sample.failed = union.sample.failed.max(other.sample.failed);
+            union.sample.blind += other.sample.blind;
+            union.most_tried = union.most_tried.max(other.most_tried);
+        }
+        self.sum.failed += union.sample.failed;
+        self.sum.tried += union.tried();
+        self.unions.insert(union.sample.seeds.bounds().start, union);
+    }
+}
+
+/// The [distinct](Distinct) seeds of some samples.
+pub(super) fn distinct<'a>(samples: impl Iterator<Item = &'a Sample>) -> Seeds {
+    let mut all = Distinct::default();
+    samples.for_each(|sample| all.add(sample));
+    all.sum
 }
 
 /// One scenario that showed the bug.
@@ -101,8 +138,6 @@ pub(super) fn missing_seeds(comparisons: &[Comparison], gets_seeds: &[bool]) -> 
 
 #[cfg(test)]
 mod tests {
-    use std::ops::Range;
-
     use super::*;
 
     fn comparison(failed: u64, tried: u64, after: u64) -> Comparison {
