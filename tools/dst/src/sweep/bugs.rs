@@ -20,6 +20,7 @@ use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect,
 use crate::catalog::programs::PROGRAMS;
 use crate::catalog::saved;
 use crate::exec::batch::Batch;
+use crate::exec::pool::confirmed::EXAMPLES;
 use crate::exec::recording;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::Run;
@@ -284,9 +285,6 @@ impl Example {
         Cost { is_later: self.is_later, events: self.events, seed: self.seed, scenario: self.scenario }
     }
 }
-
-/// How many examples are kept besides the best one.
-const EXAMPLES: usize = 5;
 
 /// The bugs that a sweep has found. The size of this value does not depend on the number of runs.
 #[derive(Clone, Default, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 //!
 //! The search is a separate sweep over the same scenarios and seeds, which stops when it finds the bug. Its runs do not
 //! count towards the totals of the main sweep. A failure is attributed to the planted bug only if a *control run*, with
-//! the same seed but without the bug, does not have the same failure.
+//! the same seed but without the bug, does not have the same failure. A failure that does not repeat counts for nothing.
 
 use std::ops::ControlFlow;
 
@@ -14,7 +14,9 @@ use super::tally::Tally;
 use super::totals::Totals;
 use crate::exec::batch::Batch;
 use crate::exec::pool::lane::Lane;
+use crate::exec::pool::sample::{Sample, SamplingLane};
 use crate::exec::pool::shard::Shard;
+use crate::exec::pool::verify::SecondSide;
 use crate::exec::pool::{self, Done};
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::task::Task;
@@ -59,7 +61,9 @@ pub(crate) fn search(
     let tally = Tally::new(&definition, &subjects, Totals::new(&definition));
     let plan = definition.plan(shard);
     let mut search = ControlledSearch { name, subjects: &subjects, tally, control: controls.runner(&stop) };
-    pool::in_order(batch.jobs, || Lane::new(&runners, &stop), search.tally.schedule(&plan), &stop, &mut search);
+    let sample = Sample::of_failures();
+    let lane = || SamplingLane::new(Lane::new(&runners, &stop), SecondSide::new(&runners, &stop), &sample, &plan);
+    pool::in_order(batch.jobs, lane, search.tally.schedule(&plan), &stop, &mut search);
     Ok(search.tally.totals.searches.remove(0))
 }
 
@@ -85,7 +89,7 @@ impl ControlledSearch<'_> {
 
 impl pool::Consumer<RunResult> for ControlledSearch<'_> {
     fn take(&mut self, Done { job, result, took }: Done<RunResult>) -> ControlFlow<()> {
-        if self.has_other_cause(job.run, &result) {
+        if matches!(result, RunResult::Differs { .. }) || self.has_other_cause(job.run, &result) {
             return ControlFlow::Continue(());
         }
         self.tally.add(job.run, result, took, |_, _| {})

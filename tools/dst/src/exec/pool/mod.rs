@@ -5,8 +5,10 @@
 //! the slowest one waits, so that results do not pile up.
 //!
 //! `plan` determines the runs, `shard` the part of them that one machine makes, and `schedule` their order. Each
-//! thread has a `lane` that makes runs; `sample` repeats a few of them in a second process, and `verify` all of them.
+//! thread has a `lane` that makes runs; `sample` repeats a few of them in a second process, including the failures that
+//! `confirmed` selects, and `verify` repeats all of them.
 
+pub(crate) mod confirmed;
 pub(crate) mod lane;
 pub(crate) mod plan;
 pub(crate) mod sample;

@@ -4,10 +4,12 @@
 //! jobs or shards, and after a resumption. A repetition is not counted as a run, but its time is charged to its
 //! scenario.
 //!
-//! A native run that fails is always repeated, so that no seed is reported whose replay would be another run.
+//! A native run is also repeated if a summary may name it or rely on its failure, so that no seed is reported whose
+//! replay would be another run.
 
 use twox_hash::XxHash3_64;
 
+use super::confirmed::Confirmed;
 use super::lane::Lane;
 use super::plan::Plan;
 use super::schedule::Job;
@@ -27,6 +29,8 @@ pub(crate) struct Sample {
     remainders: Vec<u64>,
     /// The run that is repeated however short the sweep is.
     certain: Option<Run>,
+    /// The failures that were repeated. A search that confirms its own result repeats none.
+    confirmed: Option<Confirmed>,
 }
 
 impl Sample {
@@ -38,22 +42,22 @@ impl Sample {
         // Prefer the last seed, which also exposes state that earlier runs have left behind. With a time budget that
         // seed may never be reached, so the first one is used.
         let nth = if whole.budget().is_some() { 0 } else { whole.runs_of(0).saturating_sub(1) };
-        Sample { period: PERIOD, remainders, certain: whole.run(0, nth) }
+        Sample { period: PERIOD, remainders, certain: whole.run(0, nth), ..Sample::of_failures() }
     }
 
     /// The usual share of the seeds of one scenario, including this seed.
     pub(crate) fn with_seed(seed: u64) -> Sample {
-        Sample { period: PERIOD, remainders: vec![seed % PERIOD], certain: None }
+        Sample { period: PERIOD, remainders: vec![seed % PERIOD], ..Sample::of_failures() }
     }
 
     /// All seeds of one scenario.
     pub(crate) fn all() -> Sample {
-        Sample { period: 1, remainders: vec![0], certain: None }
+        Sample { period: 1, remainders: vec![0], ..Sample::of_failures() }
     }
 
-    /// Whether the caller wants no comparisons, as a search does that confirms its own result.
-    fn is_empty(&self) -> bool {
-        self.remainders.is_empty()
+    /// No run that passes.
+    pub(crate) fn of_failures() -> Sample {
+        Sample { confirmed: Some(Confirmed::default()), ..Sample::default() }
     }
 
     /// Whether a run is repeated. If `is_late`, the time budget has been used up, and only the `certain` run is
@@ -90,7 +94,9 @@ impl<'a> SamplingLane<'a> {
             return false;
         }
         match self.second.runners.isolation(done.job.run) {
-            Isolation::On | Isolation::OnDemand => is_sampled || (report.failure.is_some() && !self.sample.is_empty()),
+            Isolation::On | Isolation::OnDemand => {
+                self.sample.confirmed.as_ref().is_some_and(|confirmed| confirmed.claim(done.job, report)) || is_sampled
+            }
             Isolation::Impossible => is_sampled && !death::is_death(report),
         }
     }
