@@ -95,7 +95,8 @@ impl Workspace {
     pub(super) fn open(directory: &Path, flags: &[String], atomics: &[u8]) -> Result<Workspace, String> {
         let metadata = metadata(directory, flags)?;
 
-        let wrapper = wrapper_script();
+        let pass = PASS_FLAGS.join("' '");
+        let wrapper = wrapper_script(&format!("'{pass}' {BACKTRACE_FLAGS} -Clink-arg=\"${{0%/*}}/atomics.o\""));
         // Cargo does not rebuild when the wrapper or the object file changes, so each version has its own directory.
         let version = hash_bytes(&[wrapper.as_bytes(), atomics].concat()) as u32;
         let target = metadata.target_directory.join(format!("programs/{version:08x}"));
@@ -137,11 +138,9 @@ pub(super) fn override_flags(cargo: &mut Command, flags: &[String], key: &str, v
     }
 }
 
-/// The shell script that Cargo runs in place of rustc. It adds the flags to each call that has `--target`.
-fn wrapper_script() -> String {
-    let pass = PASS_FLAGS.join("' '");
-    // `${0%/*}` is the directory of the script itself.
-    let flags = format!("'{pass}' {BACKTRACE_FLAGS} -Clink-arg=\"${{0%/*}}/atomics.o\"");
+/// The shell script that Cargo runs in place of rustc. It adds the flags to each call that has `--target`. In them,
+/// `${0%/*}` is the directory of the script itself.
+pub(super) fn wrapper_script(flags: &str) -> String {
     format!(
         r#"#!/bin/sh
 case " $* " in *' --target '*) exec "$@" {flags};; esac
@@ -235,7 +234,7 @@ fn check_pass(rustc: &mut Command) -> Result<(), String> {
 }
 
 /// Writes an executable file, unless it exists. Other processes may do so at the same time.
-fn write_once(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn write_once(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if !path.exists() {
         let partial = path.with_extension(std::process::id().to_string());
         fs::create_dir_all(path.with_file_name(""))?;

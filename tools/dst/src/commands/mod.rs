@@ -16,6 +16,7 @@ mod list;
 mod maelstrom;
 mod man;
 mod new;
+mod optimize;
 mod origin;
 mod progress;
 mod replay;
@@ -86,6 +87,8 @@ enum Command {
     New(new::NewArgs),
     /// Merge the shards of a sweep, or report trends across commits
     Merge(sweep::merge::MergeArgs),
+    /// Build a faster dst for long sweeps, with profile-guided optimisation
+    Optimize(optimize::OptimizeArgs),
     /// Resume an unfinished shard of a sweep
     #[command(hide = true)]
     Resume(sweep::resume::ResumeArgs),
@@ -105,7 +108,7 @@ enum Command {
 
 /// The commands, as the help groups them.
 const GROUPS: [(&str, &[&str]); 3] = [
-    ("Find bugs", &["sweep", "test", "merge", "compare", "maelstrom", "check-history"]),
+    ("Find bugs", &["sweep", "test", "merge", "optimize", "compare", "maelstrom", "check-history"]),
     ("Understand and fix a failure", &["replay", "shrink", "explain", "export", "retest"]),
     ("Write scenarios and systems", &["list", "new", "check"]),
 ];
@@ -241,6 +244,7 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::CheckHistory(args) => check_history::run(&args, console),
         Command::New(args) => new::run(&args, &registry, console, workers),
         Command::Merge(args) => sweep::merge::run(&args, &registry, console, workers),
+        Command::Optimize(args) => optimize::run(&args, &registry, console),
         Command::Resume(args) => sweep::resume::run(&args, &registry, console, workers),
         Command::Schema => schema::run(&registry, console),
         Command::Completions(args) => completions::run(&args, &Cli::command(), &registry, console),
