@@ -3,6 +3,8 @@
 mod causes;
 #[doc(hidden)]
 pub mod digest;
+#[doc(hidden)]
+pub mod escape;
 mod payload;
 pub(crate) mod record;
 pub(crate) mod segment;

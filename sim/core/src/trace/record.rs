@@ -170,6 +170,8 @@ pub struct Recorder {
     kinds: u32,
     sink: Sink,
     payloads: bool,
+    /// Whether the record of an arrival repeats the bytes.
+    received_payloads: bool,
     acks: bool,
     causes: Option<Causes>,
     /// The number of the next message that is sent.
@@ -191,6 +193,7 @@ impl Recorder {
             kinds: 0,
             sink,
             payloads: false,
+            received_payloads: false,
             acks: true,
             causes: None,
             next_message: NonZeroU32::MIN,
@@ -221,6 +224,17 @@ impl Recorder {
     /// Also records the bytes of messages, and the text that is written to files.
     pub fn with_payloads(self) -> Recorder {
         Recorder { payloads: true, ..self }
+    }
+
+    /// As [`Recorder::with_payloads`], and records the bytes of a message again when it arrives.
+    #[doc(hidden)]
+    pub fn with_received_payloads(self) -> Recorder {
+        Recorder { received_payloads: true, ..self.with_payloads() }
+    }
+
+    /// Whether a record of this kind has the bytes of its message.
+    pub(crate) fn wants_bytes(&self, kind: Kind) -> bool {
+        (kind == Kind::Send && self.payloads) || (kind == Kind::Recv && self.received_payloads)
     }
 
     /// Omits TCP segments that are only acknowledgements or probes. The remaining messages keep their numbers.

@@ -48,7 +48,8 @@ impl Segment {
         self.flags & RST != 0
     }
 
-    pub(crate) fn is_bare_ack(&self) -> bool {
+    /// Whether the segment only acknowledges data.
+    pub fn is_bare_ack(&self) -> bool {
         self.flags == ACK && self.len == 0
     }
 

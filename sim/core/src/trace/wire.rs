@@ -1,7 +1,9 @@
 //! The parts of a record that need a serialized form of their own, so that another process can restore them.
 
+use std::fmt;
 use std::sync::Arc;
 
+use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::base::content::Description;
@@ -14,7 +16,29 @@ pub(super) type StaticName = &'static str;
 
 /// Deserializes a [`StaticName`], by interning it.
 pub(super) fn interned<'de, D: Deserializer<'de>>(deserializer: D) -> Result<StaticName, D::Error> {
-    Ok(intern(&String::deserialize(deserializer)?))
+    struct Interner;
+
+    impl Visitor<'_> for Interner {
+        type Value = StaticName;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a name")
+        }
+
+        fn visit_str<E: de::Error>(self, name: &str) -> Result<StaticName, E> {
+            Ok(intern(name))
+        }
+    }
+
+    deserializer.deserialize_str(Interner)
+}
+
+/// The name of a type or a field. A trace repeats each one many thousand times, so it is interned when it is read.
+#[derive(Serialize, Deserialize)]
+struct SharedName(#[serde(deserialize_with = "interned_name")] Name);
+
+fn interned_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Name, D::Error> {
+    interned(deserializer).map(Name::Borrowed)
 }
 
 /// A mirror of [`Data`] that is serialized with the names of its variants. `Data` itself serializes like the value that
@@ -34,7 +58,7 @@ enum Tagged {
     List(Vec<Tagged>),
     Tuple(Vec<Tagged>),
     Map(Vec<(Tagged, Tagged)>),
-    Named { name: Name, is_variant: bool, fields: TaggedFields },
+    Named { name: SharedName, is_variant: bool, fields: TaggedFields },
     Encoded { name: String, text: String, data: Box<Tagged> },
 }
 
@@ -42,7 +66,7 @@ enum Tagged {
 enum TaggedFields {
     Unit,
     Tuple(Vec<Tagged>),
-    Struct(Vec<(Name, Tagged)>),
+    Struct(Vec<(SharedName, Tagged)>),
 }
 
 fn tag(data: &Data) -> Tagged {
@@ -66,11 +90,11 @@ fn tag(data: &Data) -> Tagged {
             let fields = match &named.fields {
                 Fields::Unit => TaggedFields::Unit,
                 Fields::Tuple(items) => TaggedFields::Tuple(all(items)),
-                Fields::Struct(fields) => {
-                    TaggedFields::Struct(fields.iter().map(|(name, value)| (name.clone(), tag(value))).collect())
-                }
+                Fields::Struct(fields) => TaggedFields::Struct(
+                    fields.iter().map(|(name, value)| (SharedName(name.clone()), tag(value))).collect(),
+                ),
             };
-            Tagged::Named { name: named.name.clone(), is_variant: named.is_variant, fields }
+            Tagged::Named { name: SharedName(named.name.clone()), is_variant: named.is_variant, fields }
         }
         Data::Encoded(encoded) => {
             let data = Box::new(tag(&encoded.data));
@@ -95,12 +119,12 @@ fn untag(tagged: Tagged) -> Data {
         Tagged::List(items) => Data::List(all(items)),
         Tagged::Tuple(items) => Data::Tuple(all(items)),
         Tagged::Map(entries) => Data::Map(entries.into_iter().map(|(key, value)| (untag(key), untag(value))).collect()),
-        Tagged::Named { name, is_variant, fields } => {
+        Tagged::Named { name: SharedName(name), is_variant, fields } => {
             let fields = match fields {
                 TaggedFields::Unit => Fields::Unit,
                 TaggedFields::Tuple(items) => Fields::Tuple(all(items)),
                 TaggedFields::Struct(fields) => {
-                    Fields::Struct(fields.into_iter().map(|(name, value)| (name, untag(value))).collect())
+                    Fields::Struct(fields.into_iter().map(|(SharedName(name), value)| (name, untag(value))).collect())
                 }
             };
             Data::Named(Box::new(Named { name, is_variant, fields }))

@@ -2,7 +2,7 @@
 //! written through [`super::output`], which also protects existing files.
 
 use std::fs::{File, Permissions};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
@@ -11,14 +11,23 @@ use tempfile::{Builder, NamedTempFile};
 /// The most that is read from a pipe or a device, which may never end. It suffices for a million operations.
 const MAX_STREAM_MIB: u64 = 256;
 
+/// The largest regular file that is read. Checking a history of this size takes several times as much memory.
+const MAX_FILE_MIB: u64 = 1024;
+
 /// Writes a file atomically, and replaces an existing one.
 ///
 /// # Errors
 ///
 /// If the directory does not exist or cannot be written to.
 pub(crate) fn replace(file: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
-    let mut staged = temporary_in(directory(file))?;
-    staged.write_all(content.as_ref())?;
+    replace_with(file, &|staged| staged.write_all(content.as_ref()))
+}
+
+/// As [`replace`], for content that `fill` writes piece by piece.
+pub(super) fn replace_with(file: &Path, fill: &dyn Fn(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+    let mut buffered = BufWriter::new(temporary_in(directory(file))?);
+    fill(&mut buffered)?;
+    let staged = buffered.into_inner()?;
     staged.as_file().sync_all()?;
     staged.persist(file)?;
     Ok(())
@@ -28,9 +37,17 @@ pub(crate) fn replace(file: &Path, content: impl AsRef<[u8]>) -> io::Result<()> 
 ///
 /// # Errors
 ///
-/// If it cannot be read, or is not a regular file and exceeds the limit of [`read_stream`].
+/// If it cannot be read, or exceeds [`MAX_FILE_MIB`]. Anything but a regular file has the limit of [`read_stream`].
 pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
-    if path.is_file() { std::fs::read(path) } else { read_stream(File::open(path)?) }
+    if !path.is_file() {
+        return read_stream(File::open(path)?);
+    }
+    let mib = path.metadata()?.len().div_ceil(1 << 20);
+    if mib > MAX_FILE_MIB {
+        let why = format!("expected at most {MAX_FILE_MIB} MiB, found {mib} MiB");
+        return Err(io::Error::new(ErrorKind::FileTooLarge, why));
+    }
+    std::fs::read(path)
 }
 
 /// As [`read`], for UTF-8 text.

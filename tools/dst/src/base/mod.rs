@@ -3,7 +3,6 @@
 
 pub(crate) mod build;
 pub(crate) mod cpu;
-pub(crate) mod escape;
 pub(crate) mod exit;
 pub(crate) mod files;
 pub(crate) mod format;

@@ -171,9 +171,15 @@ impl Destination {
     ///
     /// If the file can no longer be written, or a file that may not be replaced has appeared since the check.
     pub(crate) fn write(&self, content: impl Into<Vec<u8>>) -> Result<()> {
+        let content = self.kind.marked(content);
+        self.stream(&|file| file.write_all(&content))
+    }
+
+    /// As [`Destination::write`], for content that `fill` writes piece by piece. It gets no mark.
+    pub(crate) fn stream(&self, fill: &dyn Fn(&mut dyn io::Write) -> io::Result<()>) -> Result<()> {
         self.check_existing()?;
         std::fs::create_dir_all(files::directory(&self.path))
-            .and_then(|()| files::replace(&self.path, self.kind.marked(content)))
+            .and_then(|()| files::replace_with(&self.path, fill))
             .with_context(|| format!("cannot write `{}`", self.path.display()))
     }
 }

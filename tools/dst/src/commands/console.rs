@@ -12,13 +12,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anstream::{AutoStream, ColorChoice};
 use anyhow::{Context, Result};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use seedbed::trace::escape::{self, Colors};
 use serde::Serialize;
 
-use crate::base::escape;
 use crate::base::text::{self, WIDTH};
 use crate::commands::wrap::wrap;
 
-type Stream = AutoStream<Box<dyn Write + Send>>;
+struct Stream {
+    writer: Box<dyn Write + Send>,
+    colors: Colors,
+}
 
 /// The destination of a command's output: standard output and standard error, or substitutes for them.
 ///
@@ -46,7 +49,8 @@ fn columns_of(stream: impl AsFd) -> Option<usize> {
 }
 
 fn stream(writer: impl Write + Send + 'static, color: ColorChoice) -> Arc<Mutex<Stream>> {
-    Arc::new(Mutex::new(Stream::new(Box::new(writer), color)))
+    let colors = if color == ColorChoice::Never { Colors::Remove } else { Colors::Keep };
+    Arc::new(Mutex::new(Stream { writer: Box::new(writer), colors }))
 }
 
 impl Console {
@@ -203,7 +207,7 @@ fn fit(text: &str, columns: Option<usize>) -> String {
 }
 
 fn write(stream: &Mutex<Stream>, text: &str) -> io::Result<()> {
-    let mut stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
-    stream.write_all(escape::for_terminal(text).as_bytes())?;
-    stream.flush()
+    let Stream { writer, colors } = &mut *stream.lock().unwrap_or_else(PoisonError::into_inner);
+    writer.write_all(escape::for_terminal(text, *colors).as_bytes())?;
+    writer.flush()
 }

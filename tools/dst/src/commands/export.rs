@@ -1,10 +1,12 @@
 //! `dst export`: a run in the formats of other tools.
 
-use std::path::PathBuf;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{ArgGroup, Args};
+use seedbed::trace;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output::{self, Destination, Kind};
@@ -14,7 +16,7 @@ use crate::commands::console::Console;
 use crate::commands::flags::{LimitFlags, RunArgs};
 use crate::commands::origin::Origin;
 use crate::exec::batch::Batch;
-use crate::exec::recording::RecordOptions;
+use crate::exec::spool::{Needs, Spool};
 use crate::exec::worker::Workers;
 use crate::report::export::{history, pcap, perfetto};
 
@@ -73,8 +75,8 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
     let files = [check(&args.pcap)?, check(&args.perfetto)?, check(&args.history)?];
     output::check_distinct(files.iter().flatten())?;
     let [pcap_file, perfetto_file, history_file] = &files;
-    let write = |file: &Destination, bytes: &[u8], what: &str| -> Result<()> {
-        file.write(bytes)?;
+    let write = |file: &Destination, what: &str, fill: &dyn Fn(&mut dyn Write) -> io::Result<()>| -> Result<()> {
+        file.stream(fill)?;
         console.print(&format!("{what}: {}\n", text::quoted(&file.path().display().to_string())))
     };
 
@@ -84,7 +86,8 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
             && args.pcap.is_none()
             && args.perfetto.is_none()
         {
-            write(file, history::serialize(&lines, appendix, file.path()).as_bytes(), "history")?;
+            let text = history::serialize(&lines, appendix, file.path());
+            write(file, "history", &|out| out.write_all(text.as_bytes()))?;
             return Ok(Exit::Passed);
         }
         let title =
@@ -93,15 +96,17 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
     }
 
     let origin = Origin::resolve(&args.run, registry, console)?;
-    let payloads = args.pcap.is_some();
-    let options = RecordOptions { payloads, ..RecordOptions::default() };
     let batch = Batch::new(workers, args.limits.get(), Arc::new(console.clone())).interruptible()?;
-    let run = origin.recording(options, &batch, console)?;
+    // The temporary directory of the host may be in memory, so the records wait beside the output.
+    let beside = files.iter().flatten().next().expect("clap requires an output").path();
+    let directory = beside.ancestors().skip(1).find(|directory| directory.is_dir()).unwrap_or(Path::new("."));
+    let run = Spool::make(&origin.subject.task(), origin.seed, needs(args), directory, &batch)?;
+    origin.compare_recorded(&run.report, &batch, console);
     if let Some(file) = pcap_file {
-        write(file, &pcap::capture(&run), "packets")?;
+        write(file, "packets", &|out| pcap::write(&run, out))?;
     }
     if let Some(file) = perfetto_file {
-        write(file, &perfetto::trace(&run).context("cannot write the trace")?, "trace")?;
+        write(file, "trace", &|out| perfetto::write(&run, out))?;
     }
     if let Some(file) = history_file {
         let help = "`cargo dst replay` with `--kind op` prints its operations up to that point";
@@ -112,7 +117,17 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
             .ok_or_else(|| BadInput::error("the run did not finish, so it has no history", help))?;
         let lines = check::jepsen::renumbered(history);
         let appendix = history::Appendix::new(&run.report, run.of_clients);
-        write(file, history::serialize(&lines, appendix, file.path()).as_bytes(), "history")?;
+        let text = history::serialize(&lines, appendix, file.path());
+        write(file, "history", &|out| out.write_all(text.as_bytes()))?;
     }
     Ok(origin.exit())
+}
+
+/// The records for the requested formats. A history needs none.
+fn needs(args: &ExportArgs) -> Needs {
+    let packets = args.pcap.is_some();
+    let is_needed = |kind: &trace::Kind| {
+        (packets && pcap::KINDS.contains(kind)) || (args.perfetto.is_some() && perfetto::needs(*kind))
+    };
+    Needs { kinds: trace::Kind::ALL.into_iter().filter(is_needed).collect(), packets }
 }

@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 
-use crate::base::escape;
 use crate::base::observer::{Observer, Progress};
 use crate::base::text::count;
 use crate::commands::console::Console;
 use crate::sweep::engine::listener::Gauge;
+use seedbed::trace::escape;
 
 /// The time until the first line of a log.
 const FIRST_INTERVAL: Duration = Duration::from_secs(5);

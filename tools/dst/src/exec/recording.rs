@@ -1,5 +1,7 @@
-//! Repeats a run and keeps its events with their causes. HTML pages, narratives and exports are made from such a
-//! recording.
+//! Repeats a run and keeps its events with their causes. HTML pages and narratives are made from such a recording.
+
+use std::collections::HashMap;
+use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 use seedbed::scenario::Plan;
@@ -42,20 +44,9 @@ pub(crate) struct Recording {
     pub replay: String,
 }
 
-/// The options of a recording.
-#[derive(Default)]
-pub(crate) struct RecordOptions {
-    /// Keeps only the last this many records, plus the most important earlier ones, because a large run has millions.
-    pub last: Option<usize>,
-    /// Also records the bytes of messages, and the TCP segments that only acknowledge data.
-    pub payloads: bool,
-    /// Prepares an explanation: adds the run to the report as a frozen scenario, and makes it again without its faults.
-    pub explains: bool,
-}
-
 impl Recording {
-    /// Makes the run. `listener` receives every record, including the discarded ones. If the run hangs, aborts or is
-    /// interrupted, the recording ends there.
+    /// Makes the run, and again without its faults if it fails. `listener` receives every record, including the
+    /// discarded ones. If the run hangs, aborts or is interrupted, the recording ends there.
     ///
     /// # Errors
     ///
@@ -63,42 +54,31 @@ impl Recording {
     pub(crate) fn make(
         task: &Task<'_>,
         seed: u64,
-        options: RecordOptions,
         batch: &Batch,
         mut listener: impl FnMut(&Record),
     ) -> Result<Recording> {
         let plan = task.plan(seed).map_err(BadScenarios::from)?;
         let mut nodes = nodes(task.system, &plan)?;
 
-        let RecordOptions { last, payloads, explains } = options;
         let has_suite = programs::plugin().is_some_and(|plugin| plugin.has_suite(&plan));
         // The messages and files of programs have no types, so a narrative must search their bytes.
         let has_programs = !task.system.description().executables.is_empty();
-        let has_payloads = payloads || has_suite || has_programs;
-        let trace = Tracing::WithCauses { payloads: has_payloads, acks: payloads };
-        let capture = Capture { trace, history: true, freeze: explains, ..Capture::default() };
+        let payloads = has_suite || has_programs;
+        let trace = Tracing::WithCauses { payloads };
+        let capture = Capture { trace, history: true, freeze: true, ..Capture::default() };
 
-        let mut window = Window::new(last, has_suite);
-        let codecs = if has_payloads { programs::codecs() } else { None };
-        let secrets = Secrets::of(&plan);
-        let mut reassembler = Reassembler::new(codecs, secrets.clone());
+        let mut window = Window::new(batch.limits.memory_bytes(), has_suite);
+        let codecs = if payloads { programs::codecs() } else { None };
+        let mut reassembler = Reassembler::new(codecs, Secrets::of(&plan));
+        let mut contents = SharedContents::default();
         let mut history = None;
         let mut report = batch.observe(task, seed, &capture, |item| match item {
             Item::Record(mut record) => {
                 listener(&record);
-                // A cluster test adds nodes, each of which boots at once.
-                if let (Payload::Boot { .. }, Some(node)) = (&record.payload, &record.node)
-                    && !nodes.contains(node)
-                {
-                    nodes.push(node.clone());
-                }
+                add_booted_node(&mut nodes, &record);
                 reassembler.read(&mut record);
-                if payloads && let Payload::Message(message) = &mut record.payload {
-                    secrets.mask_bytes(&mut message.payload);
-                }
-                if let Some(discarded) = window.push(record) {
-                    reassembler.segments.forget(&discarded);
-                }
+                contents.share(&mut record);
+                window.push(record, |discarded| reassembler.segments.forget(discarded));
             }
             Item::History(whole) => history = Some(whole),
             Item::Diagnosis(_) => unreachable!("none was requested"),
@@ -113,8 +93,7 @@ impl Recording {
         report.history = history.map(|history| history.operations);
         let segments = reassembler.segments;
         let fails_with_faults = report.violations().next().is_some() && !report.faults.is_empty();
-        let calm =
-            if explains && fails_with_faults && task.is_native() { Calm::of(task, &report, batch)? } else { None };
+        let calm = if fails_with_faults && task.is_native() { Calm::of(task, &report, batch)? } else { None };
         Ok(Recording {
             nodes,
             records,
@@ -190,13 +169,44 @@ impl Recording {
     }
 }
 
+/// A cluster test adds nodes, each of which boots at once.
+pub(super) fn add_booted_node(nodes: &mut Vec<String>, record: &Record) {
+    if let (Payload::Boot { .. }, Some(node)) = (&record.payload, &record.node)
+        && !nodes.contains(node)
+    {
+        nodes.push(node.clone());
+    }
+}
+
+/// The data of recent messages, by their text. The sending and the arrival of a message have the same data, and so do
+/// many heartbeats, so the records share one copy.
+#[derive(Default)]
+struct SharedContents(HashMap<String, Arc<Data>>);
+
+impl SharedContents {
+    const CAPACITY: usize = 4096;
+
+    fn share(&mut self, record: &mut Record) {
+        let Payload::Message(message) = &mut record.payload else { return };
+        let Some(data) = &mut message.data else { return };
+        if let Some(known) = self.0.get(&message.content).filter(|known| *known == data) {
+            *data = known.clone();
+            return;
+        }
+        if self.0.len() == SharedContents::CAPACITY {
+            self.0.clear();
+        }
+        self.0.insert(message.content.clone(), data.clone());
+    }
+}
+
 fn is_end_of_operation(record: &Record) -> bool {
     record.kind == Kind::Op && !matches!(record.payload, Payload::Invocation { .. })
 }
 
 /// Completes a run that has hung, aborted or been interrupted. Its report gets the time and the faults from the
 /// records, and a last record is added for its failure.
-fn conclude_unfinished(report: &mut Report, records: &mut Vec<Record>) {
+pub(super) fn conclude_unfinished(report: &mut Report, records: &mut Vec<Record>) {
     let at_ns = records.last().map_or(0, |last| last.at_ns);
     report.virtual_ns = at_ns;
     let faults = records.iter().filter(|record| matches!(record.payload, Payload::Fault(_)));

@@ -71,6 +71,14 @@ impl Segments {
         self.secrets.mask(protocols::summarize(parts))
     }
 
+    /// Releases the memory for all but the latest segments, which are those that may still arrive or be retransmitted.
+    pub(super) fn forget_old(&mut self) {
+        const KEPT: usize = 20_000;
+        if self.carried.len() > KEPT {
+            self.carried.pop_first();
+        }
+    }
+
     /// Releases the memory for a record that the recording has discarded.
     pub(super) fn forget(&mut self, record: &Record) {
         if let (Kind::Send, Some(message)) = (record.kind, record.message()) {

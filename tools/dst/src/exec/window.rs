@@ -8,15 +8,25 @@ use std::collections::VecDeque;
 use check::sort;
 use seedbed::trace::{Kind, Payload, Record};
 
+/// The number of last events that a page has completely. The limit keeps browsers responsive.
+const MAX_RECORDS: usize = 400_000;
+
+/// A generous estimate of the memory for a record, with its share of the earlier records and of a page.
+const BYTES_PER_RECORD: usize = 2048;
+
 /// Records with their indexes in the run.
 type Numbered = VecDeque<(u64, Record)>;
 
 /// The last records of a run, and the most important ones before them.
 pub(super) struct Window {
+    /// The most records in `last`.
     size: usize,
-    /// The number of records that were pushed, including the discarded ones.
-    count: u64,
-    last: Numbered,
+    /// The most bytes that their messages may carry, and how many they do.
+    max_payloads: usize,
+    payloads: usize,
+    /// The index in the run of the first record in `last`.
+    start: u64,
+    last: VecDeque<Record>,
     /// Earlier phases, faults, boots and crashes. They have a limit of their own, so that no chatty node displaces
     /// them.
     faults: Numbered,
@@ -27,21 +37,36 @@ pub(super) struct Window {
 }
 
 impl Window {
-    /// Keeps the last `size` records, or all.
-    pub(super) fn new(size: Option<usize>, keeps_messages: bool) -> Window {
-        let size = size.unwrap_or(usize::MAX);
-        let messages = keeps_messages.then(Numbered::new);
-        Window { size, count: 0, last: Numbered::new(), faults: Numbered::new(), reports: Numbered::new(), messages }
+    /// Keeps as many records as fit into this many bytes of memory. The estimate does not depend on the host.
+    pub(super) fn new(memory: Option<u64>, keeps_messages: bool) -> Window {
+        let memory = memory.map_or(usize::MAX, |bytes| bytes as usize);
+        Window {
+            size: MAX_RECORDS.min(memory / BYTES_PER_RECORD),
+            max_payloads: memory / 4,
+            payloads: 0,
+            start: 0,
+            last: VecDeque::new(),
+            faults: Numbered::new(),
+            reports: Numbered::new(),
+            messages: keeps_messages.then(Numbered::new),
+        }
     }
 
-    /// Adds a record, and returns the one that was discarded to make room.
-    pub(super) fn push(&mut self, record: Record) -> Option<Record> {
-        self.last.push_back((self.count, record));
-        self.count += 1;
-        if self.last.len() <= self.size {
-            return None;
+    /// Adds a record, and shows `discarded` those that have made room for it.
+    pub(super) fn push(&mut self, record: Record, mut discarded: impl FnMut(&Record)) {
+        self.payloads += payload_len(&record);
+        self.last.push_back(record);
+        while self.last.len() > self.size || self.payloads > self.max_payloads {
+            self.retire_oldest().iter().for_each(&mut discarded);
         }
-        let (index, record) = self.last.pop_front()?;
+    }
+
+    /// Moves the oldest of the last records to the earlier ones, and returns the record that is no longer kept, if any.
+    fn retire_oldest(&mut self) -> Option<Record> {
+        let record = self.last.pop_front()?;
+        let index = self.start;
+        self.start += 1;
+        self.payloads -= payload_len(&record);
         let earlier = match (record.kind, &record.payload) {
             (Kind::Phase | Kind::Node | Kind::Fault, _) | (_, Payload::DiskFault { .. } | Payload::Unsynced(_)) => {
                 &mut self.faults
@@ -65,14 +90,20 @@ impl Window {
         let mut earlier: Vec<_> = self.faults.drain(..).chain(self.reports.drain(..)).collect();
         earlier.extend(self.messages.take().into_iter().flatten());
         sort::by_key(&mut earlier, |(index, _)| *index);
-        let (indexes, mut records): (Vec<u64>, Vec<Record>) = earlier.into_iter().chain(self.last.drain(..)).unzip();
-        let dropped = self.count as usize - records.len();
+        let dropped = self.start as usize - earlier.len();
+        let indexes = Vec::from_iter(earlier.iter().map(|(index, _)| *index));
+        // The queue becomes the result, since a copy of it would double the memory.
+        earlier.into_iter().rev().for_each(|(_, record)| self.last.push_front(record));
+        let mut records = Vec::from(std::mem::take(&mut self.last));
         // A cause is an index into the records, so it shifts when some are dropped.
         if dropped > 0 {
             for record in &mut records {
                 record.causes.retain_mut(|cause| {
-                    let Ok(new_index) = indexes.binary_search(cause) else { return false };
-                    *cause = new_index as u64;
+                    *cause = match indexes.binary_search(cause) {
+                        Ok(new_index) => new_index as u64,
+                        Err(_) if *cause >= self.start => *cause - dropped as u64,
+                        Err(_) => return false,
+                    };
                     true
                 });
             }
@@ -81,17 +112,21 @@ impl Window {
     }
 }
 
+fn payload_len(record: &Record) -> usize {
+    record.message().map_or(0, |message| message.payload.len())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn an_early_fault_outlasts_messages_and_logs_and_stays_a_cause() {
-        let mut window = Window::new(Some(8), false);
+        let mut window = Window::new(Some(8 * BYTES_PER_RECORD as u64), false);
         let kinds = [Kind::Send, Kind::Fault, Kind::Log, Kind::Log, Kind::Send].into_iter().chain([Kind::Recv; 8]);
         for (at_ns, kind) in (0..).zip(kinds) {
             let causes = if at_ns == 12 { vec![1, 4, 11] } else { Vec::new() };
-            window.push(Record::new(at_ns, kind, String::new(), Payload::None, causes));
+            window.push(Record::new(at_ns, kind, String::new(), Payload::None, causes), |_| {});
         }
         let (records, dropped) = window.take();
         let times: Vec<u64> = records.iter().map(|record| record.at_ns).collect();

@@ -14,7 +14,7 @@ use seedbed::trace::Record;
 use crate::base::output::Kind;
 use crate::catalog::saved::{self, SavedRun};
 use crate::exec::batch::Batch;
-use crate::exec::recording::{self, RecordOptions, Recording};
+use crate::exec::recording::{self, Recording};
 use crate::exec::worker::task::Task;
 use crate::report::export::history;
 use crate::report::{explain, run};
@@ -80,8 +80,7 @@ fn record_with_trace(task: &Task<'_>, seed: u64, file: &Path, batch: &Batch) -> 
         }
     };
 
-    let options = RecordOptions { explains: true, last: Some(explain::page::MAX_EVENTS), payloads: false };
-    let run = Recording::make(task, seed, options, batch, write_line)?;
+    let run = Recording::make(task, seed, batch, write_line)?;
     write_result?;
     trace.flush()?;
     Ok(run)

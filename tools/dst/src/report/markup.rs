@@ -1,7 +1,9 @@
 //! Helpers for Markdown reports: code spans and code blocks that no text can break out of, and a page whose size is
 //! limited.
 
-use crate::base::{escape, text};
+use seedbed::trace::escape;
+
+use crate::base::text;
 
 /// The most bytes of a text that a span shows.
 const SPAN_BYTES: usize = 500;

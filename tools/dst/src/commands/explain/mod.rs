@@ -19,7 +19,6 @@ use crate::commands::console::Console;
 use crate::commands::flags::{Parallel, RunArgs};
 use crate::commands::origin::Origin;
 use crate::exec::batch::Batch;
-use crate::exec::recording::RecordOptions;
 use crate::exec::worker::Workers;
 use crate::report::explain::narrative::Narrative;
 use crate::report::explain::page;
@@ -112,8 +111,7 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
 
     let origin = Origin::with_logs(&args.run, registry, console)?;
     let batch = batch.interruptible()?;
-    let options = RecordOptions { last: Some(page::MAX_EVENTS), explains: true, payloads: false };
-    let run = origin.recording(options, &batch, console)?;
+    let run = origin.recording(&batch, console)?;
 
     if let Some(file) = file {
         let chart = if args.likelihood.is_wanted {

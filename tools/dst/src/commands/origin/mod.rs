@@ -40,7 +40,7 @@ use crate::catalog::{executables, programs};
 use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
 use crate::exec::batch::Batch;
-use crate::exec::recording::{RecordOptions, Recording};
+use crate::exec::recording::Recording;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::task::Task;
 use crate::report::bundle::SCENARIO;
@@ -325,15 +325,20 @@ impl<'a> Origin<'a> {
     /// # Errors
     ///
     /// As [`Recording::make`].
-    pub(crate) fn recording(&self, options: RecordOptions, batch: &Batch, console: &Console) -> Result<Recording> {
-        let run = Recording::make(&self.subject.task(), self.seed, options, batch, |_| {})?;
-        self.compare(&run.report, console);
-        if batch.stop.is_interrupted() {
-            console.say("the run was interrupted, so it is shown only up to that point\n");
-        }
+    pub(crate) fn recording(&self, batch: &Batch, console: &Console) -> Result<Recording> {
+        let run = Recording::make(&self.subject.task(), self.seed, batch, |_| {})?;
+        self.compare_recorded(&run.report, batch, console);
         let loaded = &self.subject.loaded;
         let may_be_shrunk = loaded.only_seed() == Some(self.seed) && loaded.frozen().is_none();
         Ok(Recording { may_be_shrunk, replay: self.command("replay"), ..run })
+    }
+
+    /// Tells the user if the run that was recorded is not the one that was named, or is incomplete.
+    pub(crate) fn compare_recorded(&self, report: &Report, batch: &Batch, console: &Console) {
+        self.compare(report, console);
+        if batch.stop.is_interrupted() {
+            console.say("the run was interrupted, so it is shown only up to that point\n");
+        }
     }
 
     /// A replay of this run as a saved run. It keeps what is known about the bug, even if the replay has passed.

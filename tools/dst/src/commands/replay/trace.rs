@@ -56,7 +56,8 @@ impl Tracer {
         let shows_names = |kind| names::KINDS.contains(&kind) && !self.args.named.is_empty();
         let is_needed =
             |kind: &Kind| self.breakpoint.is_some() || self.prints(*kind) || shows_nodes(*kind) || shows_names(*kind);
-        Capture::of_kinds(Kind::ALL.into_iter().filter(is_needed))
+        let omits_data = self.breakpoint.is_none() && self.args.named.is_empty();
+        Capture { omits_data, ..Capture::of_kinds(Kind::ALL.into_iter().filter(is_needed)) }
     }
 
     fn prints(&self, kind: Kind) -> bool {

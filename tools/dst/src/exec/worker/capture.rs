@@ -9,13 +9,17 @@ use check::lines::Line;
 use check::recording::Recording;
 use seedbed::RunOptions;
 use seedbed::boundary::isolation::Diagnosis;
-use seedbed::trace::{Kind, Record, Recorder};
+use seedbed::trace::{Data, Kind, Payload, Record, Recorder};
 use serde::{Deserialize, Serialize};
 
 /// The details that are requested. A sweep uses the default, which requests only the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Capture {
     pub trace: Tracing,
+    /// Whether messages and events are sent without their `data`, which is most of the cost of their records.
+    pub omits_data: bool,
+    /// Whether each record is sent at once. The runner of a worker sets this to repeat a long run that has crashed.
+    pub is_unbatched: bool,
     /// Whether the history is sent.
     pub history: bool,
     /// Whether the report has the run as a frozen scenario.
@@ -35,14 +39,18 @@ pub(crate) enum Tracing {
     Off,
     /// Only the records of these kinds.
     Only(Vec<Kind>),
-    /// All records except system calls, with their causes.
+    /// Only the records of these kinds, with the bytes of each message, also when it arrives.
+    WithPackets(Vec<Kind>),
+    /// All records with their causes, except system calls and the TCP segments that only acknowledge data.
     WithCauses {
         /// Whether messages have their bytes.
         payloads: bool,
-        /// Whether the TCP segments that only acknowledge data are included.
-        acks: bool,
     },
 }
+
+/// The first records of a run are sent one by one, so that they survive a crash of the worker. Batches are several times
+/// cheaper, so a longer run goes on with them, and is repeated if it crashes.
+pub(super) const UNBATCHED_RECORDS: usize = 5_000;
 
 /// One item of the stream that precedes the report of a run.
 pub(crate) enum Item {
@@ -88,19 +96,21 @@ impl Capture {
     }
 
     fn recorder(&self, sink: impl Fn(Item) + Send + 'static) -> Option<Recorder> {
-        let mut recorder = Recorder::new(Box::new(move |record| sink(Item::Record(record))));
+        let omits_data = self.omits_data;
+        let recorder = Recorder::new(Box::new(move |mut record| {
+            match &mut record.payload {
+                Payload::Message(message) if omits_data => message.data = None,
+                Payload::Event(event) if omits_data => event.data = Data::Unit,
+                _ => {}
+            }
+            sink(Item::Record(record));
+        }));
         match &self.trace {
             Tracing::Off => None,
             Tracing::Only(kinds) => Some(recorder.only(kinds.iter().copied())),
-            Tracing::WithCauses { payloads, acks } => {
-                if *payloads {
-                    recorder = recorder.with_payloads();
-                }
-                if !acks {
-                    recorder = recorder.without_acks();
-                }
-                Some(recorder.with_causes())
-            }
+            Tracing::WithPackets(kinds) => Some(recorder.only(kinds.iter().copied()).with_received_payloads()),
+            Tracing::WithCauses { payloads: true } => Some(recorder.without_acks().with_causes().with_payloads()),
+            Tracing::WithCauses { payloads: false } => Some(recorder.without_acks().with_causes()),
         }
     }
 }

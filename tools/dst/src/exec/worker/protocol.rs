@@ -33,8 +33,8 @@ const PREFIX_BYTES: usize = 4;
 /// The bit of a length prefix that marks the frame of a record.
 const IS_RECORD: u32 = 1 << 31;
 
-/// The bytes of records after which they are sent, even if none is urgent.
-const BATCH_BYTES: usize = 16 << 10;
+/// The bytes of a batch of records.
+const BATCH_BYTES: usize = 64 << 10;
 
 /// The configuration of a worker.
 #[derive(Debug, Serialize, Deserialize)]
@@ -217,11 +217,14 @@ pub(crate) struct Outbox {
     stream: UnixStream,
     /// The frames that have not been written yet.
     pending: Vec<u8>,
+    /// How many of the next records are sent at once. Later ones wait for their batch or for the next reply, and are
+    /// lost if the process crashes first.
+    pub unbatched_records: usize,
 }
 
 impl Outbox {
     pub(crate) fn new(stream: UnixStream) -> Outbox {
-        Outbox { stream, pending: Vec::new() }
+        Outbox { stream, pending: Vec::new(), unbatched_records: 0 }
     }
 
     /// Sends a reply, after the pending records.
@@ -234,12 +237,12 @@ impl Outbox {
         send(&self.stream, reply)
     }
 
-    /// Sends a record. One that is not urgent may wait for the next frame, and is lost if the process crashes first.
+    /// Sends a record, or adds it to the batch.
     ///
     /// # Errors
     ///
     /// If the write fails.
-    pub(crate) fn record(&mut self, record: &Record, is_urgent: bool) -> io::Result<()> {
+    pub(crate) fn record(&mut self, record: &Record) -> io::Result<()> {
         // The record is encoded in place, and its length is filled in afterwards.
         let frame_start = self.pending.len();
         let contents_start = frame_start + PREFIX_BYTES;
@@ -248,6 +251,8 @@ impl Outbox {
         let length = (self.pending.len() - contents_start) as u32;
         self.pending[frame_start..contents_start].copy_from_slice(&(length | IS_RECORD).to_le_bytes());
 
+        let is_urgent = self.unbatched_records > 0;
+        self.unbatched_records = self.unbatched_records.saturating_sub(1);
         if is_urgent || self.pending.len() >= BATCH_BYTES { self.flush() } else { Ok(()) }
     }
 

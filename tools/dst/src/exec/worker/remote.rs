@@ -18,7 +18,7 @@ use seedbed::Failure;
 use seedbed::boundary::Profile;
 use seedbed::host::HostFiles;
 
-use super::capture::{Capture, Item};
+use super::capture::{Capture, Item, UNBATCHED_RECORDS};
 use super::death::{self, Death, LastWords};
 use super::process::{Launch, Received, WorkerProcess};
 use super::protocol::{Reply, Request};
@@ -186,6 +186,12 @@ impl<'a> Remote<'a> {
                 return Awaited::Finished(result, took);
             }
             Received::Stopped => return Awaited::Stopped,
+            // The worker may have died with a batch of records, and the last ones matter most.
+            Received::Closed if items.delivered >= UNBATCHED_RECORDS && !self.capture.is_unbatched => {
+                self.capture.is_unbatched = true;
+                self.process = None;
+                return self.wait_once(run, items);
+            }
             Received::Closed => return self.handle_exit(run),
             Received::Reply(Reply::Overran(overrun, profile)) => return self.handle_overrun(run, overrun, profile),
             Received::TimedOut => {

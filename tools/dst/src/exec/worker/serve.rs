@@ -26,11 +26,10 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use seedbed::boundary::isolation::{self, Diagnosis, End};
 use seedbed::boundary::{Profile, is_panic_hook_taken};
 use seedbed::scenario::Draft;
-use seedbed::trace::Kind;
 use seedbed::{Scenario, Snapshots, Usage};
 use toolchains::test::variables::provide_variables;
 
-use super::capture::{Capture, Item, Tracing};
+use super::capture::{Capture, Item, UNBATCHED_RECORDS};
 use super::in_process::InProcess;
 use super::limits::memory_in_use;
 use super::output::MARK;
@@ -295,7 +294,7 @@ fn read_requests(mut inbox: Inbox, stream: UnixStream, snapshots: Arc<Snapshots>
 
 fn parse_tasks<'a>(texts: Vec<TaskText>, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
     let task = |TaskText { source, planted, reseed, model, lossless }| {
-        let scenario = Scenario::of(&Draft::new(source))?;
+        let scenario = Scenario::of_valid(&Draft::new(source))?;
         let entry = registry.of(scenario.draft()).context("the worker does not have the parent's systems")?;
         Ok(Task { scenario, system: entry.system, planted, reseed, model, lossless })
     };
@@ -311,10 +310,8 @@ fn make_run(run: Run, capture: &Capture, runner: &InProcess<'_>, outbox: Arc<Mut
     // Separate the output of this run from that of the last. A write error must not fail the run.
     let _ = io::stderr().write_all(&[MARK, b'\n']);
 
-    // A record is normally sent at once, so that it survives a crash of the worker. Polls, timers and preemptions are
-    // most of the records. If they serve only to link causes to effects, they are sent in batches instead.
-    let defers_steps = matches!(capture.trace, Tracing::WithCauses { .. });
-    let made = runner.stream(run, capture, move |item| _ = send_item(&item, defers_steps, &outbox));
+    lock(&outbox).unbatched_records = if capture.is_unbatched { usize::MAX } else { UNBATCHED_RECORDS };
+    let made = runner.stream(run, capture, move |item| _ = send_item(&item, &outbox));
     // Output without a final newline would otherwise be lost, or attributed to the next run.
     let _ = io::stdout().flush();
     made
@@ -323,14 +320,10 @@ fn make_run(run: Run, capture: &Capture, runner: &InProcess<'_>, outbox: Arc<Mut
 /// The bytes of a history that one frame holds.
 const HISTORY_PART_BYTES: usize = 1 << 20;
 
-/// Sends a record or the history. With `defers_steps`, polls, timers and preemptions may wait for the next frame.
-fn send_item(item: &Item, defers_steps: bool, outbox: &Mutex<Outbox>) -> io::Result<()> {
+/// Sends a record or the history.
+fn send_item(item: &Item, outbox: &Mutex<Outbox>) -> io::Result<()> {
     match item {
-        Item::Record(record) => {
-            let is_deferred =
-                defers_steps && matches!(record.kind, Kind::Poll | Kind::Timer | Kind::Preempt | Kind::State);
-            lock(outbox).record(record, !is_deferred)
-        }
+        Item::Record(record) => lock(outbox).record(record),
         Item::Diagnosis(_) => unreachable!("the worker diagnoses a run after it has ended"),
         Item::History(history) => {
             let json = serde_json::to_string(history)?;

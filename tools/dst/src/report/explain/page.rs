@@ -30,9 +30,6 @@ const SCRIPT: &str = concat!(
     include_str!("page/page.js")
 );
 
-/// The number of last events that a page has completely. The limit keeps browsers responsive.
-pub(crate) const MAX_EVENTS: usize = 400_000;
-
 /// Renders the page, with the `likelihood` chart if given. The same run gives the same bytes.
 ///
 /// # Errors

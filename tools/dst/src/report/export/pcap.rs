@@ -8,11 +8,12 @@
 //! the packets of one node: `tshark -r run.pcapng -Y 'frame.interface_name == "server-0"' -w server-0.pcapng`.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write};
 use std::net::IpAddr;
 
-use seedbed::trace::{Kind, Message, Segment};
+use seedbed::trace::{Kind, Message, Record, Segment};
 
-use crate::exec::recording::Recording;
+use crate::exec::spool::Spool;
 
 const SECTION_HEADER_BLOCK: u32 = 0x0A0D_0D0A;
 const INTERFACE_DESCRIPTION_BLOCK: u32 = 1;
@@ -41,8 +42,11 @@ const WINDOW_SCALE: u8 = 3;
 /// The size limit of what follows the header of an IPv4 packet. Longer messages are truncated.
 const MAX_IP_PAYLOAD: usize = 65_535 - 20;
 
-/// The capture of a run that was recorded with payloads.
-pub(crate) fn capture(run: &Recording) -> Vec<u8> {
+/// The records that a capture needs. Boots add the nodes of a cluster test.
+pub(crate) const KINDS: [Kind; 4] = [Kind::Send, Kind::Recv, Kind::Drop, Kind::Node];
+
+/// Writes the capture of a run that was recorded with packets.
+pub(crate) fn write(run: &Spool, file: &mut dyn Write) -> io::Result<()> {
     let mut out = Vec::new();
     let mut section = Vec::new();
     // The magic number that tells the byte order, version 1.0, and an unknown length.
@@ -63,39 +67,44 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
         block(&mut out, INTERFACE_DESCRIPTION_BLOCK, &body);
     }
 
-    // Only the record of a send has the payload, and only a later record says that the message was lost.
-    let messages = || run.records.iter().filter_map(|record| Some((record, record.message()?)));
-    let mut sent: BTreeMap<u64, &Message> = BTreeMap::new();
-    let lost = BTreeMap::from_iter(messages().filter_map(|(_, it)| Some((it.number, it.lost.as_deref()?))));
-    for (record, message) in messages() {
-        let (interface, flags) = match record.kind {
-            Kind::Send => (message.from.node, OUTBOUND),
-            Kind::Recv => (message.to.node, INBOUND),
-            _ => continue,
-        };
-        if record.kind == Kind::Send {
-            sent.insert(message.number, message);
-        }
-        let payload = sent.get(&message.number).map_or(&[][..], |sent| &sent.payload);
-        let (packet, original) = packet(message, payload);
-        let why = match lost.get(&message.number) {
-            Some(why) if record.kind == Kind::Send => format!("LOST, {why}: "),
-            _ => String::new(),
-        };
-        let mut body = Vec::new();
-        // The interface, the time in two halves, the captured length and the original length.
-        body.extend((interface.index() as u32).to_le_bytes());
-        body.extend(((record.at_ns >> 32) as u32).to_le_bytes());
-        body.extend((record.at_ns as u32).to_le_bytes());
-        body.extend((packet.len() as u32).to_le_bytes());
-        body.extend((original as u32).to_le_bytes());
-        padded(&mut body, &packet);
-        option(&mut body, OPT_COMMENT, format!("{why}#{} {}", message.number, message.content).as_bytes());
-        option(&mut body, EPB_FLAGS, &flags.to_le_bytes());
-        option(&mut body, OPT_ENDOFOPT, &[]);
-        block(&mut out, ENHANCED_PACKET_BLOCK, &body);
-    }
-    out
+    file.write_all(&out)?;
+
+    // Only a later record says that a message was lost.
+    let mut lost = BTreeMap::new();
+    run.for_each(|record| {
+        lost.extend(record.message().and_then(|message| Some((message.number, message.lost.clone()?))));
+        Ok(())
+    })?;
+    run.for_each(|record| file.write_all(&packet_block(&record, &lost).unwrap_or_default()))
+}
+
+/// The block for the sending or the arrival of a message. `lost` has the reasons for losses, by the messages' numbers.
+fn packet_block(record: &Record, lost: &BTreeMap<u64, String>) -> Option<Vec<u8>> {
+    let message = record.message()?;
+    let (interface, flags) = match record.kind {
+        Kind::Send => (message.from.node, OUTBOUND),
+        Kind::Recv => (message.to.node, INBOUND),
+        _ => return None,
+    };
+    let (packet, original) = packet(message, &message.payload);
+    let why = match lost.get(&message.number) {
+        Some(why) if record.kind == Kind::Send => format!("LOST, {why}: "),
+        _ => String::new(),
+    };
+    let mut body = Vec::new();
+    // The interface, the time in two halves, the captured length and the original length.
+    body.extend((interface.index() as u32).to_le_bytes());
+    body.extend(((record.at_ns >> 32) as u32).to_le_bytes());
+    body.extend((record.at_ns as u32).to_le_bytes());
+    body.extend((packet.len() as u32).to_le_bytes());
+    body.extend((original as u32).to_le_bytes());
+    padded(&mut body, &packet);
+    option(&mut body, OPT_COMMENT, format!("{why}#{} {}", message.number, message.content).as_bytes());
+    option(&mut body, EPB_FLAGS, &flags.to_le_bytes());
+    option(&mut body, OPT_ENDOFOPT, &[]);
+    let mut out = Vec::new();
+    block(&mut out, ENHANCED_PACKET_BLOCK, &body);
+    Some(out)
 }
 
 /// The message as an IP packet, and its length before truncation. A datagram always shows the IPv4 addresses of its

@@ -8,12 +8,12 @@
 //! end of a flow, and `M` for metadata.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write};
 
-use seedbed::trace::{Kind, Payload, Record};
+use seedbed::trace::{Fault, Kind, Payload, Record};
 use serde_json::{Value, json};
 
-use crate::exec::recording::Recording;
-use crate::report::explain::spans::{self, SpanKind};
+use crate::exec::spool::Spool;
 
 /// The id of the process that shows the faults. The ids of nodes begin at 1.
 const FAULTS: usize = 0;
@@ -23,78 +23,134 @@ const OPERATIONS: u64 = 1;
 /// The length in microseconds of a slice that has no duration of its own. It is the time that a poll takes by default.
 const SHORT: f64 = 0.5;
 
-/// The trace. Times are microseconds, as the format has them, with nanoseconds behind the point.
-pub(crate) fn trace(run: &Recording) -> serde_json::Result<Vec<u8>> {
-    let mut events = Vec::new();
-    name(&mut events, FAULTS, None, "faults");
+/// Whether a timeline needs the records of a kind.
+pub(crate) fn needs(kind: Kind) -> bool {
+    !matches!(kind, Kind::Timer | Kind::Syscall)
+}
+
+/// Writes the trace. Times are microseconds, as the format has them, with nanoseconds behind the point.
+pub(crate) fn write(run: &Spool, file: &mut dyn Write) -> io::Result<()> {
+    write!(file, r#"{{"displayTimeUnit":"ns","traceEvents":[{}"#, name(FAULTS, None, "faults"))?;
+    let mut timeline = Timeline { run, file, threads: BTreeMap::new(), running: None, faults: Vec::new() };
     for (node, title) in run.nodes.iter().enumerate() {
-        name(&mut events, node + 1, None, title);
-        name(&mut events, node + 1, Some(NETWORK), "network");
+        timeline.add(name(node + 1, None, title))?;
+        timeline.add(name(node + 1, Some(NETWORK), "network"))?;
+    }
+    run.for_each(|record| timeline.add_record(&record))?;
+    timeline.add_faults()?;
+    timeline.add_operations()?;
+    file.write_all(b"]}")
+}
+
+/// A trace that is being written.
+struct Timeline<'a> {
+    run: &'a Spool,
+    file: &'a mut dyn Write,
+    /// The thread id of each task, by process, incarnation and task number.
+    threads: BTreeMap<(usize, u32, u32), u64>,
+    /// The process and the thread of the current poll. Events outside polls belong to the node's `network` thread.
+    running: Option<(usize, u64)>,
+    faults: Vec<FaultSlice>,
+}
+
+/// A fault with its virtual times, in nanoseconds.
+struct FaultSlice {
+    fault: Box<Fault>,
+    from: u64,
+    /// `None` unless it was undone.
+    to: Option<u64>,
+}
+
+impl Timeline<'_> {
+    fn add(&mut self, event: Value) -> io::Result<()> {
+        // `Display` would pass each token to the file separately.
+        self.file.write_all(format!(",{event}").as_bytes())
     }
 
-    // The thread id of each task, by process, incarnation and task number.
-    let mut threads: BTreeMap<(usize, u32, u32), u64> = BTreeMap::new();
-    // The process and the thread of the current poll. Events outside polls belong to the node's `network` thread.
-    let mut running: Option<(usize, u64)> = None;
-    for record in &run.records {
+    fn process_of(&self, node: Option<&str>) -> usize {
+        node.and_then(|node| self.run.node(node)).map_or(FAULTS, |node| node + 1)
+    }
+
+    fn add_record(&mut self, record: &Record) -> io::Result<()> {
         let ts = micros(record.at_ns);
-        let pid = record.node.as_deref().and_then(|node| run.node(node)).map_or(FAULTS, |node| node + 1);
-        if let Payload::Poll(task) = &record.payload {
-            let next = OPERATIONS + 1 + threads.len() as u64;
-            let tid = *threads.entry((pid, task.incarnation, task.number)).or_insert(next);
-            if tid == next {
-                let title = format!("task {} of incarnation {}, {}", task.number, task.incarnation, task.spawned_at);
-                name(&mut events, pid, Some(tid), &title);
+        let pid = self.process_of(record.node.as_deref());
+        match &record.payload {
+            Payload::Poll(task) => {
+                let next = OPERATIONS + 1 + self.threads.len() as u64;
+                let tid = *self.threads.entry((pid, task.incarnation, task.number)).or_insert(next);
+                if tid == next {
+                    let title =
+                        format!("task {} of incarnation {}, {}", task.number, task.incarnation, task.spawned_at);
+                    self.add(name(pid, Some(tid), &title))?;
+                }
+                self.running = Some((pid, tid));
+                return self.add(json!({ "ph": "X", "name": "poll", "pid": pid, "tid": tid, "ts": ts, "dur": SHORT }));
             }
-            running = Some((pid, tid));
-            events.push(json!({ "ph": "X", "name": "poll", "pid": pid, "tid": tid, "ts": ts, "dur": SHORT }));
-            continue;
+            Payload::Fault(fault) => {
+                self.faults.push(FaultSlice { fault: fault.clone(), from: record.at_ns, to: None })
+            }
+            Payload::Undo(fault) => {
+                if let Some(slice) = self.faults.iter_mut().find(|slice| slice.to.is_none() && slice.fault == *fault) {
+                    slice.to = Some(record.at_ns);
+                }
+            }
+            _ => {}
         }
-        let tid = running.filter(|(of, _)| *of == pid).map_or(NETWORK, |(_, tid)| tid);
+
+        let tid = self.running.filter(|(of, _)| *of == pid).map_or(NETWORK, |(_, tid)| tid);
         match (record.kind, record.message()) {
-            (Kind::Timer, _) => {}
+            (_, Some(message)) if message.segment.is_some_and(|segment| segment.is_bare_ack()) => Ok(()),
             (Kind::Send, Some(message)) => {
                 let id = message.number;
-                events.push(json!({ "ph": "s", "name": "message", "cat": "message", "id": id, "pid": pid, "tid": tid, "ts": ts }));
-                events.push(instant(record, pid, tid, "send"));
+                self.add(json!({ "ph": "s", "name": "message", "cat": "message", "id": id, "pid": pid, "tid": tid, "ts": ts }))?;
+                self.add(instant(record, pid, tid, "send"))
             }
             (Kind::Recv, Some(message)) => {
-                running = None;
+                self.running = None;
                 let id = message.number;
                 let title = if message.name.is_empty() { "message" } else { &message.name };
-                events.push(json!({
+                self.add(json!({
                     "ph": "X", "name": title, "pid": pid, "tid": NETWORK, "ts": ts, "dur": 0.1, "args": { "text": record.text },
-                }));
-                events.push(json!({
+                }))?;
+                self.add(json!({
                     "ph": "f", "bp": "e", "name": "message", "cat": "message", "id": id, "pid": pid, "tid": NETWORK, "ts": ts,
-                }));
+                }))
             }
-            // These faults become slices below.
-            _ if record.kind == Kind::Fault && record.node.is_none() => {}
-            _ => events.push(instant(record, pid, tid, record.kind.name())),
+            // These faults become slices at the end.
+            (Kind::Fault, _) if record.node.is_none() => Ok(()),
+            _ => self.add(instant(record, pid, tid, record.kind.name())),
         }
     }
 
-    // Slices of one thread must not overlap, so each fault takes the first free row. `rows` has the time at which each
-    // row becomes free.
-    let mut rows: Vec<u64> = Vec::new();
-    for span in spans::collect(run).iter().filter(|span| span.kind == SpanKind::Fault) {
-        let row = rows.iter().position(|end| *end <= span.from).unwrap_or(rows.len());
-        rows.resize(rows.len().max(row + 1), 0);
-        rows[row] = span.to.max(span.from + 1);
-        let lasts = micros(span.to - span.from).max(SHORT);
-        events.push(json!({ "ph": "X", "name": span.text, "pid": FAULTS, "tid": row + 1, "ts": micros(span.from), "dur": lasts }));
+    fn add_faults(&mut self) -> io::Result<()> {
+        // Slices of one thread must not overlap, so each fault takes the first free row. `rows` has the time at which
+        // each row becomes free.
+        let mut rows: Vec<u64> = Vec::new();
+        for FaultSlice { fault, from, to } in std::mem::take(&mut self.faults) {
+            let to = to.unwrap_or(if fault.is_instant { from } else { self.run.report.virtual_ns });
+            let row = rows.iter().position(|end| *end <= from).unwrap_or(rows.len());
+            rows.resize(rows.len().max(row + 1), 0);
+            rows[row] = to.max(from + 1);
+            let lasts = micros(to - from).max(SHORT);
+            self.add(json!({
+                "ph": "X", "name": fault.description, "pid": FAULTS, "tid": row + 1, "ts": micros(from), "dur": lasts,
+            }))?;
+        }
+        Ok(())
     }
 
-    for line in run.report.history.iter().flatten() {
-        let pid = run.node(&line.node).map_or(FAULTS, |node| node + 1);
-        let lasts = micros(line.ended_ns.unwrap_or(run.report.virtual_ns) - line.invoked_ns);
-        let args = json!({ "outcome": line.outcome, "output": line.output });
-        events.push(json!({
-            "ph": "X", "name": line.input, "pid": pid, "tid": OPERATIONS, "ts": micros(line.invoked_ns), "dur": lasts, "args": args,
-        }));
+    fn add_operations(&mut self) -> io::Result<()> {
+        let report = &self.run.report;
+        for line in report.history.iter().flatten() {
+            let pid = self.process_of(Some(&line.node));
+            let lasts = micros(line.ended_ns.unwrap_or(report.virtual_ns) - line.invoked_ns);
+            let args = json!({ "outcome": line.outcome, "output": line.output });
+            self.add(json!({
+                "ph": "X", "name": line.input, "pid": pid, "tid": OPERATIONS, "ts": micros(line.invoked_ns), "dur": lasts, "args": args,
+            }))?;
+        }
+        Ok(())
     }
-    serde_json::to_vec(&json!({ "displayTimeUnit": "ns", "traceEvents": events }))
 }
 
 fn micros(ns: u64) -> f64 {
@@ -108,7 +164,7 @@ fn instant(record: &Record, pid: usize, tid: u64, category: &str) -> Value {
 }
 
 /// Names a process, or a thread of it.
-fn name(events: &mut Vec<Value>, pid: usize, tid: Option<u64>, title: &str) {
+fn name(pid: usize, tid: Option<u64>, title: &str) -> Value {
     let what = if tid.is_some() { "thread_name" } else { "process_name" };
-    events.push(json!({ "ph": "M", "name": what, "pid": pid, "tid": tid.unwrap_or(0), "args": { "name": title } }));
+    json!({ "ph": "M", "name": what, "pid": pid, "tid": tid.unwrap_or(0), "args": { "name": title } })
 }

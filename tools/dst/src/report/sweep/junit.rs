@@ -15,7 +15,6 @@ use check::sort;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use super::{at, attachments};
-use crate::base::escape;
 use crate::base::exit::Exit;
 use crate::base::text::{self, count};
 use crate::report::trends::words;
@@ -24,6 +23,7 @@ use crate::sweep::planted::Search;
 use crate::sweep::summary::{ScenarioRow, Summary};
 use crate::sweep::totals::RunError;
 use crate::sweep::verdict::{SweepVerdict, counted};
+use seedbed::trace::escape;
 
 /// The suite of the cases that are not scenarios.
 const OWN_SUITE: &str = "dst";

@@ -2,8 +2,8 @@
 
 use super::emphasis;
 use super::sentences::Sentence;
-use crate::base::escape;
 use crate::report::explain::linearization::escaped;
+use seedbed::trace::escape;
 
 /// Renders a sentence as a list item, a click on which selects its event.
 pub(super) fn item(sentence: &Sentence) -> String {

@@ -2,27 +2,29 @@
 //!
 //! A harmful character is replaced by `\uXXXX`. Within a JSON or TOML string this escape denotes the same character, so
 //! output in these formats keeps its meaning.
+//!
+//! Only the commands use this module. It is here because they are compiled without optimisation, and it scans every byte
+//! of a trace.
 
 use std::fmt::Write;
 
-/// Escapes control characters and the workflow commands of GitHub Actions. Colours, tabs and line ends are kept.
-pub(crate) fn for_terminal(text: &str) -> String {
-    escape(text, Colors::Keep)
-}
-
-/// Like [`for_terminal`], but also removes colours, turns CRLF into LF, and replaces each tab by a space.
-pub(crate) fn for_file(text: &str) -> String {
-    escape(&text.replace("\r\n", "\n").replace('\t', " "), Colors::Remove)
-}
-
 /// What happens to the escape sequences that set colours.
 #[derive(Clone, Copy, PartialEq)]
-enum Colors {
+#[allow(clippy::exhaustive_enums, reason = "it is internal")]
+pub enum Colors {
+    /// They stay.
     Keep,
+    /// They are removed.
     Remove,
 }
 
-fn escape(text: &str, colors: Colors) -> String {
+/// Like [`for_terminal`], but also removes colours, turns CRLF into LF, and replaces each tab by a space.
+pub fn for_file(text: &str) -> String {
+    for_terminal(&text.replace("\r\n", "\n").replace('\t', " "), Colors::Remove)
+}
+
+/// Escapes control characters and the workflow commands of GitHub Actions. Tabs and line ends are kept.
+pub fn for_terminal(text: &str, colors: Colors) -> String {
     let mut escaped = String::with_capacity(text.len());
     let mut rest = text;
     // Whether the current line has had only whitespace so far.
@@ -72,7 +74,7 @@ mod tests {
     #[test]
     fn only_what_is_harmful_changes() {
         for harmless in ["a::b\tc\r\n", "\x1b[1;31mred\x1b[0m", "  ::: file.toml:3", "# [a] é😀"] {
-            assert_eq!(for_terminal(harmless), harmless);
+            assert_eq!(for_terminal(harmless, Colors::Keep), harmless);
         }
         for (text, escaped) in [
             ("\x1b]0;title\0", r"\u001b]0;title\u0000"),
@@ -82,7 +84,7 @@ mod tests {
             ("a ##[error]b", r"a ##\u005berror]b"),
             ("##\x1b[1m[a]", "##\x1b[1m\\u005ba]"),
         ] {
-            assert_eq!(for_terminal(text), escaped);
+            assert_eq!(for_terminal(text, Colors::Keep), escaped);
         }
         assert_eq!(for_file("\x1b[31ma\x1b[0m\tb\r\n"), "a b\n");
     }
@@ -90,7 +92,7 @@ mod tests {
     #[test]
     fn json_keeps_its_meaning() {
         let text = "::error ##[error] \\\x7f\u{85}\u{ffff}\x1b[1m";
-        let json = for_terminal(&serde_json::to_string(text).unwrap());
+        let json = for_terminal(&serde_json::to_string(text).unwrap(), Colors::Keep);
         assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
     }
 }
