@@ -121,6 +121,8 @@ enum How {
     /// Hang, but not in a fresh process.
     HangLater,
     Abort,
+    /// Abort after many thousand operations.
+    AbortLate,
     Overflow,
     Allocate,
     /// Keep a part of the memory for ever.
@@ -286,6 +288,11 @@ async fn mixed(cx: Client<Params>, _: seedbed::NoArgs) {
             cx.invoke(Op::Read).ok(Ret::Value(None));
         }
         if value == 7 {
+            if how.contains(&How::AbortLate) {
+                for value in 1..=10_000 {
+                    write(&cx, value).await;
+                }
+            }
             how.iter().for_each(|how| misbehave(*how));
             if how.contains(&How::Crawl) {
                 crawl().await;
@@ -387,7 +394,7 @@ fn misbehave(how: How) {
         },
         How::HangLater if RUNS.load(Ordering::Relaxed) > 1 => misbehave(How::Hang),
         How::PanicWithAddress => panic!("a panic\nat {}", heap_address()),
-        How::Abort => std::process::abort(),
+        How::Abort | How::AbortLate => std::process::abort(),
         How::Overflow => drop(black_box(deeper(1))),
         How::Allocate => {
             let mut all = Vec::new();

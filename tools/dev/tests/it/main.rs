@@ -42,6 +42,7 @@ mod minimal;
 mod new;
 mod oddities;
 mod one_build;
+mod optimize;
 mod programs;
 mod real;
 mod reference;

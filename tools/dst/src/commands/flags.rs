@@ -82,8 +82,8 @@ pub(crate) struct LimitFlags {
     /// as a hang [default: 60s]
     #[arg(long, value_name = "DURATION", value_parser = timeout)]
     timeout: Option<Duration>,
-    /// Stop a run that uses more memory than this, and count it as `unknown`; `none` disables the limit [default: 4GiB
-    /// on Linux]
+    /// Stop a run that uses more memory than this, and count it as `unknown`; an explanation keeps only the events that
+    /// fit. `none` disables the limit [default: 4GiB on Linux]
     #[arg(long, value_name = "SIZE", value_parser = memory)]
     memory: Option<Memory>,
 }

@@ -81,7 +81,7 @@ fn this_executable(package: &str) -> Result<Vec<String>> {
 /// Sweeps the scenarios. The verdict does not matter, and the failures must not displace the user's saved runs.
 fn train(mut dst: Command, scenarios: &[PathBuf]) -> Result<()> {
     let store = tempfile::tempdir().context("cannot create a temporary directory")?;
-    dst.args(["sweep", "--for", "1m", "--"]).args(scenarios).env("DST_STORE", store.path());
+    dst.args(["sweep", "--for", "1m"]).args(scenarios).env("DST_STORE", store.path());
     let status = dst.stdin(Stdio::null()).stdout(Stdio::null()).status().context("cannot start the training")?;
     let verdicts = [Exit::Passed, Exit::BugFound, Exit::Inconclusive];
     if verdicts.iter().any(|verdict| status.code() == Some(*verdict as i32)) {

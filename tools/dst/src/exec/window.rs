@@ -133,4 +133,19 @@ mod tests {
         assert_eq!((times, dropped), (vec![1, 3, 5, 6, 7, 8, 9, 10, 11, 12], 3));
         assert_eq!(records[9].causes, [0, 8]);
     }
+
+    #[test]
+    fn large_messages_stay_within_a_quarter_of_the_memory() {
+        let node = seedbed::NodeId::new(0).port(1);
+        let message = serde_json::json!({
+            "number": 1, "from": node, "to": node, "name": "", "content": "", "data": null, "payload": vec![0; 10_000],
+        });
+        let mut window = Window::new(Some(200_000), false);
+        for at_ns in 0..50 {
+            let payload = Payload::Message(serde_json::from_value(message.clone()).unwrap());
+            window.push(Record::new(at_ns, Kind::Send, String::new(), payload, Vec::new()), |_| {});
+        }
+        let (records, dropped) = window.take();
+        assert_eq!((records.len(), dropped), (5, 45));
+    }
 }

@@ -205,3 +205,23 @@ fn each_error_is_one_diagnostic_in_the_file_that_has_it() {
         "never happen",
     );
 }
+
+#[test]
+fn the_number_of_bases_is_limited() {
+    let with_bases = |count: usize| {
+        let mut files =
+            Vec::from_iter((0..count).map(|n| (format!("{n}.toml"), format!("extends = '{}.toml'", n + 1))));
+        files.push((format!("{count}.toml"), "system.name = 'kv'".to_owned()));
+        load(&Vec::from_iter(files.iter().map(|(path, text)| (path.as_str(), text.as_str()))))
+    };
+    assert!(with_bases(100).is_ok());
+    assert_eq!(with_bases(101).unwrap_err().diagnostics().len(), 1);
+}
+
+#[test]
+fn too_many_faults_are_one_error() {
+    let text = format!("system.name = 'kv'\n{}", "[[fault]]\n".repeat(100_001));
+    let error = load(&[("many.toml", &text)]).unwrap_err();
+    let lines = Vec::from_iter(error.diagnostics().iter().map(|diagnostic| error.place(diagnostic).line));
+    assert_eq!(lines, [Some(100_002)]);
+}

@@ -181,6 +181,7 @@ impl WorkerProcess {
         launch: &Launch,
         role: Role,
         overlay: &Overlay,
+        is_repetition: bool,
         stop: &Stop,
     ) -> Result<Option<WorkerProcess>, String> {
         let setup = &launch.setup(role, overlay)?;
@@ -190,7 +191,7 @@ impl WorkerProcess {
         }
 
         let failed = |error: io::Error| format!("cannot start a worker process: {error}");
-        let mut process = spawn(launch, role, setup_hash).map_err(failed)?;
+        let mut process = spawn(launch, role, setup_hash, is_repetition).map_err(failed)?;
         process.send_in_background([&setup[..], &launch.tasks].concat()).map_err(failed)?;
 
         let why = match process.receive(START_TIMEOUT, stop) {
@@ -405,7 +406,7 @@ fn spawn_from_lasting_thread(command: Command) -> io::Result<Child> {
 }
 
 /// Starts a worker, with a socket as its stdin, and one pipe as its stdout and stderr.
-fn spawn(launch: &Launch, role: Role, setup_hash: u64) -> io::Result<WorkerProcess> {
+fn spawn(launch: &Launch, role: Role, setup_hash: u64, is_repetition: bool) -> io::Result<WorkerProcess> {
     let (stream, worker_stream) = UnixStream::pair()?;
     stream.set_read_timeout(Some(POLL_INTERVAL))?;
     let (pipe, writer) = io::pipe()?;
@@ -423,8 +424,9 @@ fn spawn(launch: &Launch, role: Role, setup_hash: u64) -> io::Result<WorkerProce
     command.process_group(0);
     let child = spawn_from_lasting_thread(command)?;
 
-    // The second side only repeats runs whose output the first has shown.
+    // The output of a repeated run has been shown already. The second side makes no other runs.
     let shown = match role.side {
+        _ if is_repetition => launch.shown.muted(),
         Side::Second => launch.shown.muted(),
         Side::Alone => launch.shown.unlimited(),
         Side::First | Side::Measuring => launch.shown.clone(),

@@ -360,7 +360,8 @@ impl<'a> Remote<'a> {
             self.back_up_files();
             let overlay = self.launch.files.overlay();
             self.generation = overlay.generation;
-            self.process = WorkerProcess::start(self.launch, self.role, &overlay, self.stop)?;
+            self.process =
+                WorkerProcess::start(self.launch, self.role, &overlay, self.capture.is_unbatched, self.stop)?;
             for run in self.in_flight.clone() {
                 self.request(run);
             }

@@ -36,6 +36,13 @@ fn a_history_must_succeed_again_after_its_nemesis_has_stopped() {
     judged(&after("start", "fail"), "--model register", Exit::Passed);
 }
 
+#[test]
+fn a_history_above_the_limit_is_refused_unread() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    file.as_file().set_len(1 << 40).unwrap();
+    dst(&format!("check-history {} --model register", file.path().display())).expect(Exit::BadInput);
+}
+
 const WRITE_SKEW: &str = "\
 {:process 0, :type :invoke, :f :txn, :value [[:r 1 nil] [:append 2 7]], :time 10}
 {:process 1, :type :invoke, :f :txn, :value [[:r 2 nil] [:append 1 8]], :time 11}

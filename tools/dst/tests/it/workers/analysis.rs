@@ -56,6 +56,15 @@ fn a_run_that_aborts_or_hangs_is_explained_and_exported_up_to_there() {
 }
 
 #[test]
+fn a_long_run_that_aborts_has_all_its_records_once() {
+    let project = scenarios(&[("s", "seeds = { abort-late = [1] }")]);
+    let ended = project.dst("replay s.toml 1 --kind op --json").expect(Exit::BugFound);
+    let records = ended.json().iter().filter(|line| line["type"] == "record").count();
+    assert_eq!(records, 2 * (8 + 10_000));
+    assert_eq!(ended.times_said("about to misbehave"), 1, "{}", ended.err);
+}
+
+#[test]
 #[ignore = "slow: .ci/run slow"]
 fn an_interrupted_run_is_traced_and_explained_up_to_there() {
     let project = scenarios(&[("s", "seeds = { hang = [1] }")]);

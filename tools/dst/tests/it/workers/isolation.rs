@@ -58,6 +58,17 @@ fn each_printed_seed_replays_and_the_cause_is_named_once() {
     }
 }
 
+/// Only the second run in a process has the failure, so an isolated run does not.
+#[test]
+fn a_failure_that_the_scenario_expects_is_repeated_too() {
+    let project = scenarios(&[("s", "seeds = { panic-later = [1] }\n[expect]\nfails = ['panic']")]);
+    let summary = sweep(&project, "--seeds 3 --jobs 1 --json").expect(Exit::BugFound).summary();
+    assert_eq!(
+        [&summary["verdict"], &summary["scenarios"][0]["isolated"]],
+        [&json!("unmet-expectation"), &json!(true)]
+    );
+}
+
 #[test]
 fn a_static_without_an_effect_is_neither_isolated_nor_named() {
     let ended = sweep(&leaking("nothing"), "--seeds 20 --verify --json").expect(Exit::BugFound);
