@@ -96,6 +96,7 @@ jobs:
           - adapters_clusters
           - adapters_go
           - release
+          - optimized
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # Each step installs what it needs, with `apt-get` as root or with micromamba. The clusters run in namespaces, and

@@ -1,21 +1,22 @@
 //! Turns the errors of the parser and the deserializer into diagnostics with a label and a help text.
 
-use seedbed_core::base::collections::Set;
+use std::collections::BTreeSet;
 
 use super::counters::help_for_metric;
 use super::error::{Diagnostic, suggest};
+use super::source::Source;
 use crate::document::{self, ErrorKind, ReadError, SyntaxError, Table};
-
-/// A text with more errors is no scenario at all, but a log, for example.
-const MAX_SYNTAX_ERRORS: usize = 100;
 
 /// The tree of a text, and its syntax errors. All spans count from `offset`.
 pub(super) fn parse(text: &str, offset: usize) -> (Table, Vec<Diagnostic>) {
     let (tree, mut errors) = document::parse(text, offset);
-    let mut lines = Set::new();
-    errors.truncate(MAX_SYNTAX_ERRORS);
+    if errors.is_empty() {
+        return (tree, Vec::new());
+    }
+    let source = Source::new("", text);
+    let mut lines = BTreeSet::new();
     // Further errors on the same line come from the parser's recovery.
-    errors.retain(|error| lines.insert(text.bytes().take(error.span().start - offset).filter(|&b| b == b'\n').count()));
+    errors.retain(|error| lines.insert(source.line_at(error.span().start - offset)));
     (tree, errors.iter().map(syntax).collect())
 }
 

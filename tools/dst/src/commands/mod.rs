@@ -87,7 +87,7 @@ enum Command {
     New(new::NewArgs),
     /// Merge the shards of a sweep, or report trends across commits
     Merge(sweep::merge::MergeArgs),
-    /// Build a faster dst for long sweeps, with profile-guided optimisation
+    /// Make a faster build for long sweeps, with profile-guided optimization
     Optimize(optimize::OptimizeArgs),
     /// Resume an unfinished shard of a sweep
     #[command(hide = true)]

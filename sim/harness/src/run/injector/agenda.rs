@@ -7,7 +7,7 @@
 //! repeat it.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Map;
@@ -97,6 +97,8 @@ pub(super) struct PendingFiring {
 #[derive(Default)]
 pub(super) struct State {
     pub rules: Vec<Rule>,
+    /// The rules with `after` that have begun, by the name of the rule that they follow.
+    pub followers: BTreeMap<String, BTreeSet<usize>>,
     /// The scheduled entries with their times, earliest first.
     pub agenda: BinaryHeap<Reverse<(u64, Due)>>,
     /// The number of firings that have been scheduled. It orders the firings of one rule at the same time.

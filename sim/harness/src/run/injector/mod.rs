@@ -132,6 +132,7 @@ impl Injector {
         self.restart_budget.set(plan.run.restart_budget);
         self.is_frozen.set(plan.frozen().is_some());
         self.seed.set(seed);
+        self.clear_rules();
         self.state.borrow_mut().rules = Rule::from_entries(&plan.faults, seed);
         self.state.borrow_mut().listed_firings.clone_from(&plan.run.firings);
     }
@@ -209,6 +210,10 @@ impl Injector {
         let now = world::now();
         let mut state = self.state.borrow_mut();
         for index in first..state.rules.len() {
+            if let Some(after) = &state.rules[index].entry.after {
+                let leader = after.get_ref().rule().to_owned();
+                state.followers.entry(leader).or_default().insert(index);
+            }
             let rule = &mut state.rules[index];
             rule.began_ns = now;
             if rule.entry.when.is_some() {

@@ -108,7 +108,9 @@ impl Injector {
 
     /// Drops all rules. An attempt must repeat this whenever it continues with the plan of another run.
     pub(crate) fn clear_rules(&self) {
-        self.state.borrow_mut().rules.clear();
+        let mut state = self.state.borrow_mut();
+        state.rules.clear();
+        state.followers.clear();
     }
 
     /// Reserves the place of a rule that [`Injector::fire_reserved`] may fire later, and returns its index.

@@ -277,7 +277,7 @@ impl State {
     /// Arms or schedules the rules that follow this moment.
     fn release_followers(&mut self, moment: &After) {
         let now = world::now();
-        for follower in 0..self.rules.len() {
+        for follower in self.followers.get(moment.rule()).cloned().unwrap_or_default() {
             let rule = &mut self.rules[follower];
             if rule.entry.after.as_ref().is_none_or(|after| after.get_ref() != moment) {
                 continue;

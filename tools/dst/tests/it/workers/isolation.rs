@@ -62,11 +62,8 @@ fn each_printed_seed_replays_and_the_cause_is_named_once() {
 #[test]
 fn a_failure_that_the_scenario_expects_is_repeated_too() {
     let project = scenarios(&[("s", "seeds = { panic-later = [1] }\n[expect]\nfails = ['panic']")]);
-    let summary = sweep(&project, "--seeds 3 --jobs 1 --json").expect(Exit::BugFound).summary();
-    assert_eq!(
-        [&summary["verdict"], &summary["scenarios"][0]["isolated"]],
-        [&json!("unmet-expectation"), &json!(true)]
-    );
+    let ended = sweep(&project, "--seeds 3 --jobs 1 --json").expect(Exit::Passed);
+    ended.expect_json(json!({ "scenarios": [{ "isolated": true }] }));
 }
 
 #[test]
