@@ -3,8 +3,8 @@
 //! A harmful character is replaced by `\uXXXX`. Within a JSON or TOML string this escape denotes the same character, so
 //! output in these formats keeps its meaning.
 //!
-//! Only the commands use this module. It is here because they are compiled without optimisation, and it scans every byte
-//! of a trace.
+//! Only the commands use this module. It is here because they are compiled without optimisation, and it scans every
+//! byte of a trace.
 
 use std::fmt::Write;
 

@@ -1,10 +1,10 @@
-//! Builds an executable with profile-guided optimisation: first with counters, and after a training run with their values.
+//! Builds an executable with profile-guided optimisation: first with counters, and then with their values.
 //!
 //! As in [`super::cargo`], a wrapper of the compiler adds the flags, so that the project's own `rustflags` stay.
 //!
-//! Workers are killed, fork, and may give up the right to write files, so they cannot write their counters at their exit.
-//! LLVM's *continuous mode* maps the counters to their file instead, which all processes share. That mode cannot profile
-//! values, such as the targets of indirect calls.
+//! Workers are killed, fork, and may give up the right to write files, so they cannot write their counters when they
+//! exit. LLVM's *continuous mode* maps the counters to their file instead, which all processes share. That mode cannot
+//! profile values, such as the targets of indirect calls.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -139,7 +139,7 @@ fn find_profdata(rustup_tools: &Path, llvm: &str) -> Result<PathBuf, String> {
         }
     }
     Err(format!(
-        "expected the `llvm-profdata` of LLVM {llvm}, which the compiler uses, found {found}: run `rustup component add \
-         llvm-tools`, or set {PROFDATA} to its path"
+        "expected the `llvm-profdata` of LLVM {llvm}, which the compiler uses, found {found}: run `rustup component \
+         add llvm-tools`, or set {PROFDATA} to its path"
     ))
 }

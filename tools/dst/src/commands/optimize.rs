@@ -28,8 +28,8 @@ pub(crate) struct OptimizeArgs {
 }
 
 const EXAMPLES: &str = "\
-This command builds your crate in the release profile with counters, sweeps the scenarios for one minute, and builds it \
-again with that profile. It writes target/optimized/dst, whose runs have the same digests. Run the command again \
+This command builds your crate in the release profile with counters, sweeps the scenarios for one minute, and builds \
+it again with that profile. It writes target/optimized/dst, whose runs have the same digests. Run the command again \
 after you change the code. It needs Linux, and `rustup component add llvm-tools` or the path of `llvm-profdata` in \
 LLVM_PROFDATA.
 

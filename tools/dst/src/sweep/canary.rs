@@ -2,7 +2,7 @@
 //!
 //! The search is a separate sweep over the same scenarios and seeds, which stops when it finds the bug. Its runs do not
 //! count towards the totals of the main sweep. A failure is attributed to the planted bug only if a *control run*, with
-//! the same seed but without the bug, does not have the same failure. A failure that does not repeat counts for nothing.
+//! the same seed but without the bug, does not have the same failure. A failure that does not repeat is ignored.
 
 use std::ops::ControlFlow;
 

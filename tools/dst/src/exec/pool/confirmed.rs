@@ -1,9 +1,9 @@
 //! Decides which failing runs a sweep repeats. A repetition costs several times as much as a short run, and a frequent
 //! bug needs only a few.
 //!
-//! For each bug and scenario, these are the first runs, which a summary lists, and each run that is the shortest so far,
-//! which it recommends. Threads finish their runs in any order, so a run is left out only because of earlier jobs. A
-//! sweep may thus repeat more runs than needed, but never fewer.
+//! For each bug and scenario, these are the first runs, which a summary lists, and each run that is the shortest so
+//! far, which it recommends. Threads finish their runs in any order, so a run is left out only because of earlier jobs.
+//! A sweep may thus repeat more runs than needed, but never fewer.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};

@@ -48,8 +48,8 @@ pub(crate) enum Tracing {
     },
 }
 
-/// The first records of a run are sent one by one, so that they survive a crash of the worker. Batches are several times
-/// cheaper, so a longer run goes on with them, and is repeated if it crashes.
+/// The first records of a run are sent one by one, so that they survive a crash of the worker. Batches are several
+/// times cheaper, so a longer run goes on with them, and is repeated if it crashes.
 pub(super) const UNBATCHED_RECORDS: usize = 5_000;
 
 /// One item of the stream that precedes the report of a run.
