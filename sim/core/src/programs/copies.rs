@@ -36,7 +36,7 @@ pub struct Copies {
     pub places: Places,
     /// The absolute path of the directory with the contents, each at its [`Copies::location`].
     pub directory: PathBuf,
-    /// The files that stand in for those of which `directory` has no copy, by their original paths.
+    /// The files that stand in for those that have no copy at their location, by their original paths.
     pub substitutes: BTreeMap<PathBuf, PathBuf>,
     /// How a path is looked up if the table does not have it.
     pub fallback: Fallback,
@@ -71,8 +71,10 @@ impl Copies {
 
     /// The absolute path of the original of a copy.
     pub(super) fn original_of(&self, copy: &Path) -> Option<PathBuf> {
-        let mut candidates = self.files.read.keys().filter(|path| path.file_name() == copy.file_name());
-        let original = candidates.find(|path| self.copy_of(path).as_deref() == Some(copy))?;
+        // Only a substitute can have another name than its original.
+        let namesakes = self.files.read.keys().filter(|path| path.file_name() == copy.file_name());
+        let original =
+            namesakes.chain(self.substitutes.keys()).find(|path| self.copy_of(path).as_deref() == Some(copy))?;
         Some(self.places.project.join(original).components().collect())
     }
 }

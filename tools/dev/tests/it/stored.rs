@@ -73,7 +73,7 @@ fn bundles_and_the_store_have_their_own_copy_of_the_program() {
     }
 }
 
-/// Version 3 has changed only saved runs and the store. The specimen of the store lacks the executable, as if evicted.
+/// Version 3 of saved runs and the store. The specimen of the store lacks the executable, as if evicted.
 #[test]
 fn a_saved_run_keeps_the_other_scenarios_of_its_bug() {
     for project in [specimens(3), with_stored_runs(specimens(3))] {
@@ -84,7 +84,7 @@ fn a_saved_run_keeps_the_other_scenarios_of_its_bug() {
     }
 }
 
-/// Version 4 has changed the same two.
+/// Version 4 has changed only saved runs and the store.
 #[test]
 fn a_regression_scenario_keeps_its_seeds() {
     for project in [specimens(4), with_stored_runs(specimens(4))] {
@@ -102,6 +102,21 @@ fn a_bundle_without_a_private_file_takes_that_from_the_project() {
     project.dst(&format!("replay {bundle}")).expect(Exit::BadInput).mentions(&["private.env"]);
     project.write("private.env", "LEVEL=debug\n");
     replay_program(&project, &bundle);
+}
+
+/// In version 3 of a bundle, the copy of the program `ti:ny` has another name. Version 2 kept every name.
+#[test]
+fn a_bundle_opens_with_and_without_renamed_copies() {
+    replay_program(&specimens(3), PROGRAM_BUNDLE);
+
+    let project = specimens(3);
+    let table = format!("{PROGRAM_BUNDLE}/inputs.json");
+    let mut inputs: serde_json::Value = serde_json::from_str(&project.read(&table)).unwrap();
+    inputs["format"] = 2.into();
+    inputs.as_object_mut().unwrap().remove("renamed").unwrap();
+    project.write(table, inputs.to_string());
+    project.shell(&format!("cd {PROGRAM_BUNDLE}/files/* && mv ti_ny ti:ny"));
+    replay_program(&project, PROGRAM_BUNDLE);
 }
 
 #[test]

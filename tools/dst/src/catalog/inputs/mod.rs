@@ -7,7 +7,8 @@
 //! files/HASH-ID/redis-server    each file that was read, under the hashes of its contents and of its path
 //! ```
 //!
-//! A bundle is meant to be shared, so it has only the hashes of the [`private`] files.
+//! A bundle is meant to be shared, so it has only the hashes of the [`private`] files, and its copies have names that
+//! the artifacts of a CI system accept.
 
 pub(crate) mod changes;
 pub(crate) mod pinned;
@@ -36,8 +37,12 @@ pub(crate) const MANIFEST: &str = "inputs.json";
 /// The name of the directory with the contents.
 pub(crate) const FILES: &str = "files";
 
-/// The version of that file. Version 2 has added `omitted`.
-const FORMAT: u32 = 2;
+/// The version of that file. Version 2 has added `omitted`, and version 3 `renamed`.
+const FORMAT: u32 = 3;
+
+/// The characters that Windows forbids in a name, beside control characters. GitHub refuses a whole artifact for one of
+/// them, except for the backslash, which separates directories in some archives.
+const NOT_PORTABLE: [char; 8] = ['"', ':', '<', '>', '|', '*', '?', '\\'];
 
 /// The table of the inputs of one run, or of several.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -51,6 +56,9 @@ pub(crate) struct Inputs {
     /// The files that were read, but whose contents are not kept.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub omitted: BTreeSet<PathBuf>,
+    /// The name of each copy that does not have the name of its original.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed: BTreeMap<PathBuf, String>,
 }
 
 impl Inputs {
@@ -64,7 +72,7 @@ impl Inputs {
         let declared = system.description().executables;
         let mut executables = provided.paths;
         executables.retain(|name, _| declared.iter().any(|executable| executable.name() == name));
-        Some(Inputs { executables, places, files: report.measured.host_files.clone(), omitted: BTreeSet::new() })
+        Some(Inputs { executables, places, files: report.measured.host_files.clone(), ..Inputs::default() })
     }
 
     /// Reads the table in a directory.
@@ -92,6 +100,26 @@ impl Inputs {
     /// The files whose contents are kept, with their hashes.
     fn kept(&self) -> impl Iterator<Item = (&PathBuf, &String)> {
         self.files.contents().filter(|(path, _)| !self.omitted.contains(*path))
+    }
+
+    /// Chooses other names for the copies that an artifact could not hold. Each copy has a directory of its own, so no
+    /// two names collide.
+    pub(crate) fn make_portable(&mut self) {
+        let is_refused = |c: char| c.is_ascii_control() || NOT_PORTABLE.contains(&c);
+        let rename = |(path, _): (&PathBuf, &String)| {
+            let name = path.file_name()?.to_str().filter(|name| name.contains(is_refused))?;
+            Some((path.clone(), name.replace(is_refused, "_")))
+        };
+        self.renamed = self.kept().filter_map(rename).collect();
+    }
+
+    /// The path of the copy of a file with this hash, in the directory of this table.
+    fn copy_in(&self, directory: &Path, path: &Path, hash: &str) -> PathBuf {
+        let mut copy = copy_in(directory, path, hash);
+        if let Some(name) = self.renamed.get(path) {
+            copy.set_file_name(name);
+        }
+        copy
     }
 
     /// The place on this host that corresponds to a path of the runs: the same place within the project, or else within
@@ -142,14 +170,14 @@ impl Inputs {
     /// Makes the copies. Only the owner can read those of the `closed` files.
     fn copy_closing(&self, closed: &BTreeSet<PathBuf>, directory: &Path, others: &[PathBuf]) -> Result<()> {
         for (path, hash) in self.kept() {
-            let copy = copy_in(directory, path, hash);
+            let copy = self.copy_in(directory, path, hash);
             if is_intact(&copy, hash) {
                 continue;
             }
             let context = || format!("cannot copy `{}` to `{}`", path.display(), copy.display());
             fs::create_dir_all(files::directory(&copy)).with_context(context)?;
 
-            let is_linked = link_from_any(others, path, hash, &copy);
+            let is_linked = link_from_any(others.iter().map(|other| self.copy_in(other, path, hash)), hash, &copy);
             if is_linked {
                 continue;
             }
@@ -176,7 +204,7 @@ impl Inputs {
     /// Names the first that is missing, or has other contents.
     pub(crate) fn verify(&self, directory: &Path) -> Result<()> {
         for (path, expected) in self.kept() {
-            let copy = copy_in(directory, path, expected);
+            let copy = self.copy_in(directory, path, expected);
             let found = hash_of(&copy).unwrap_or_else(|error| format!("none: {error}"));
             ensure!(found == *expected, "`{}`: expected the hash {expected}, found {found}", copy.display());
         }
@@ -189,8 +217,13 @@ impl Inputs {
         turn::make_exclusive();
         let places = Places::current();
         // The path must be absolute, because the second process of a comparison has another working directory.
-        let directory = places.project.join(directory).join(FILES);
-        let substitutes = self.omitted.iter().map(|path| (path.clone(), self.on_this_host(path))).collect();
+        let directory = places.project.join(directory);
+        let mut substitutes =
+            BTreeMap::from_iter(self.omitted.iter().map(|path| (path.clone(), self.on_this_host(path))));
+        for (path, hash) in self.kept().filter(|(path, _)| self.renamed.contains_key(*path)) {
+            substitutes.insert(path.clone(), self.copy_in(&directory, path, hash));
+        }
+        let directory = directory.join(FILES);
         let copies =
             Copies { files: self.files.clone(), places: self.places.clone(), directory, substitutes, fallback };
         Executables { paths: self.executables.clone(), places, copies: Some(Arc::new(copies)) }.provide();
@@ -202,10 +235,9 @@ pub(crate) fn is_intact(file: &Path, hash: &str) -> bool {
     hash_of(file).is_ok_and(|found| found == hash)
 }
 
-/// Makes `link` a hard link to an intact copy of `path` in one of the directories. Returns whether that was possible.
-fn link_from_any(directories: &[PathBuf], path: &Path, hash: &str, link: &Path) -> bool {
-    for directory in directories {
-        let existing = copy_in(directory, path, hash);
+/// Makes `link` a hard link to one of the copies that is intact. Returns whether that was possible.
+fn link_from_any(copies: impl Iterator<Item = PathBuf>, hash: &str, link: &Path) -> bool {
+    for existing in copies {
         if !is_intact(&existing, hash) {
             continue;
         }
@@ -239,7 +271,7 @@ fn stage_copy(original: &Path, directory: &Path, is_closed: bool) -> io::Result<
     Ok(staged)
 }
 
-/// The path of the copy of a file with this hash, in the store, a bundle or a sweep's directory.
+/// The path of the copy of a file with this hash, if it has kept its name, as all in the store do.
 pub(crate) fn copy_in(directory: &Path, path: &Path, hash: &str) -> PathBuf {
     directory.join(FILES).join(Copies::location(path, hash))
 }

@@ -348,6 +348,7 @@ fn store_inputs(inputs: Option<Inputs>, minimal: Option<&SavedRun>, bundle: &Pat
         inputs.files.include(&of_minimal.files);
     }
     inputs.omitted = private::find(&inputs);
+    inputs.make_portable();
     inputs.copy_to(bundle, &bundles_in(parent))?;
     inputs.write(bundle)
 }
