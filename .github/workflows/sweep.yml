@@ -61,11 +61,13 @@ on:
 permissions:
   contents: read
 
+# Builds give a meaning to plain names such as INSTALL, PREFIX and FLAGS. So the variables of this workflow have a
+# prefix, and a step that runs the project's code does not export them.
 env:
-  COMMAND: ${{ inputs.command }}
-  PROGRAM_BUNDLES: ${{ inputs.program-bundles }}
-  LABEL: ${{ inputs.label }}
-  INSTALL: ${{ inputs.install }}
+  SEEDBED_JOB_COMMAND: ${{ inputs.command }}
+  SEEDBED_JOB_PROGRAM_BUNDLES: ${{ inputs.program-bundles }}
+  SEEDBED_JOB_LABEL: ${{ inputs.label }}
+  SEEDBED_JOB_INSTALL: ${{ inputs.install }}
 
 jobs:
   build:
@@ -84,29 +86,37 @@ jobs:
         with:
           persist-credentials: false
           submodules: true
-      - name: Check the command
+      - name: Check the inputs
+        env:
+          SEEDBED_JOB_NAME: ${{ inputs.name }}
         run: |
-          if [[ $COMMAND != sweep && $COMMAND != test ]]; then
-            echo "::error::expected the command 'sweep' or 'test', found '$COMMAND': change the input 'command'"
+          if [[ $SEEDBED_JOB_COMMAND != sweep && $SEEDBED_JOB_COMMAND != test ]]; then
+            echo "::error::expected 'sweep' or 'test', found '$SEEDBED_JOB_COMMAND': change the input 'command'"
+            exit 2
+          fi
+          # The name is a part of cache keys, of the names of artifacts, and of the patterns that match those.
+          if [[ $SEEDBED_JOB_NAME =~ [][\":\<\>|*?\\/,{}[:cntrl:]] ]]; then
+            echo "::error::an artifact or a cache cannot be named '$SEEDBED_JOB_NAME': change the input 'name'"
             exit 2
           fi
       - name: List the shards
         id: shards
         env:
-          SHARDS: ${{ inputs.shards }}
+          SEEDBED_JOB_SHARDS: ${{ inputs.shards }}
         run: |
-          if ! [[ $SHARDS =~ ^[1-9][0-9]{0,2}$ ]] || ((SHARDS > 256)); then
-            echo "::error::expected from 1 to 256 shards, found $SHARDS: change the input 'shards'"
+          if ! [[ $SEEDBED_JOB_SHARDS =~ ^[1-9][0-9]{0,2}$ ]] || ((SEEDBED_JOB_SHARDS > 256)); then
+            echo "::error::expected from 1 to 256 shards, found $SEEDBED_JOB_SHARDS: change the input 'shards'"
             exit 2
           fi
-          echo "list=[$(seq --separator , "$SHARDS")]" >> "$GITHUB_OUTPUT"
+          echo "list=[$(seq --separator , "$SEEDBED_JOB_SHARDS")]" >> "$GITHUB_OUTPUT"
       - name: Name the build cache
         id: cache
         env:
-          DIRECTORY: ${{ inputs.directory }}
+          SEEDBED_JOB_DIRECTORY: ${{ inputs.directory }}
         run: |
           # Another compiler cannot use the old files, so it starts with an empty cache.
-          hash=$(echo "$(rustc -vV) $DIRECTORY $INSTALL" | sha1sum | cut -c -16)
+          compiler=$(rustc ${SEEDBED_JOB_INSTALL:++stable} -vV)
+          hash=$(echo "$compiler $SEEDBED_JOB_DIRECTORY $SEEDBED_JOB_INSTALL" | sha1sum | cut -c -16)
           echo "prefix=seedbed-build-$hash" >> "$GITHUB_OUTPUT"
       - uses: actions/cache/restore@v6
         id: restored
@@ -117,19 +127,21 @@ jobs:
       - name: Build dst
         id: built
         env:
-          PREFIX: ${{ steps.cache.outputs.prefix }}
-          # Cargo passes the program to this command instead of starting it, so the alias alone determines the build.
-          CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER: cp
+          SEEDBED_JOB_PREFIX: ${{ steps.cache.outputs.prefix }}
         run: |
-          if [[ $INSTALL ]]; then
-            # Cargo builds nothing if the cache has this version or commit.
+          export -n "${!SEEDBED_JOB_@}"
+          if [[ $SEEDBED_JOB_INSTALL ]]; then
+            # Cargo builds nothing if the cache has this version or commit. The project may pin a Rust that is too old.
             set -o noglob
             # shellcheck disable=SC2086
-            RUSTFLAGS='--cfg madsim' cargo install --locked --root "$RUNNER_TEMP/build" $INSTALL seedbed-cli
+            RUSTFLAGS='--cfg madsim' \
+              cargo +stable install --locked --root "$RUNNER_TEMP/build" $SEEDBED_JOB_INSTALL seedbed-cli
             cp "$RUNNER_TEMP/build/bin/dst" "$RUNNER_TEMP/dst"
             versions=("$RUNNER_TEMP/build/.crates.toml")
           elif cargo fetch --locked; then
-            CARGO_TARGET_DIR=$RUNNER_TEMP/build cargo dst-release "$RUNNER_TEMP/dst"
+            # Cargo passes the program to the runner instead of starting it, so the alias alone determines the build.
+            CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER=cp CARGO_TARGET_DIR=$RUNNER_TEMP/build \
+              cargo dst-release "$RUNNER_TEMP/dst"
             versions=("$(dirname "$(cargo locate-project --workspace --message-format plain)")"/Cargo.{toml,lock})
           else
             echo "::error::cargo cannot get the dependencies. Commit a current Cargo.lock. If Cargo.toml has paths to" \
@@ -137,7 +149,7 @@ jobs:
               "that has Seedbed."
             exit 2
           fi
-          echo "key=$PREFIX-$(cat "${versions[@]}" | sha1sum | cut -c -16)" >> "$GITHUB_OUTPUT"
+          echo "key=$SEEDBED_JOB_PREFIX-$(cat "${versions[@]}" | sha1sum | cut -c -16)" >> "$GITHUB_OUTPUT"
       - uses: actions/cache/save@v6
         if: steps.built.outputs.key != steps.restored.outputs.cache-matched-key
         with:
@@ -149,7 +161,7 @@ jobs:
           set -o pipefail
           chmod +x "$RUNNER_TEMP/dst"
           {
-            if [[ $COMMAND == sweep ]]; then "$RUNNER_TEMP/dst" list --json; fi
+            if [[ $SEEDBED_JOB_COMMAND == sweep ]]; then "$RUNNER_TEMP/dst" list --json; fi
             if [[ -d seeds ]]; then "$RUNNER_TEMP/dst" list --json ./seeds; fi
           } | jq -rs '"list=" + ([.[].scenarios[].packages[]] | unique | join(" "))' >> "$GITHUB_OUTPUT"
       - uses: actions/upload-artifact@v7
@@ -180,22 +192,27 @@ jobs:
       - &prepare
         name: Install dst and the programs under test
         env:
-          PACKAGES: ${{ needs.build.outputs.packages }}
-          SETUP: ${{ inputs.setup }}
+          SEEDBED_JOB_PACKAGES: ${{ needs.build.outputs.packages }}
+          SEEDBED_JOB_SETUP: ${{ inputs.setup }}
         run: |
+          export -n "${!SEEDBED_JOB_@}"
           chmod +x "$RUNNER_TEMP/dst"
           # If dst is in PATH, the commands that it prints begin with `dst` instead of `cargo dst`.
-          if [[ $INSTALL ]]; then echo "$RUNNER_TEMP" >> "$GITHUB_PATH"; fi
-          if [[ $PACKAGES ]]; then
-            read -ra names <<< "$PACKAGES"
+          if [[ $SEEDBED_JOB_INSTALL ]]; then echo "$RUNNER_TEMP" >> "$GITHUB_PATH"; fi
+          if [[ $SEEDBED_JOB_PACKAGES ]]; then
+            read -ra names <<< "$SEEDBED_JOB_PACKAGES"
             sudo apt-get update
             sudo DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends -- "${names[@]}"
           fi
-          bash -e -c "$SETUP"
+          bash -e -c "$SEEDBED_JOB_SETUP"
       - name: Check the scenarios
-        run: if [[ $COMMAND == sweep ]]; then "$RUNNER_TEMP/dst" check --deny-warnings; fi
+        run: |
+          export -n "${!SEEDBED_JOB_@}"
+          if [[ $SEEDBED_JOB_COMMAND == sweep ]]; then "$RUNNER_TEMP/dst" check --deny-warnings; fi
       - name: Run the regression corpus
-        run: if [[ -d seeds ]]; then "$RUNNER_TEMP/dst" sweep seeds; fi
+        run: |
+          export -n "${!SEEDBED_JOB_@}"
+          if [[ -d seeds ]]; then "$RUNNER_TEMP/dst" sweep seeds; fi
 
   shard:
     needs: build
@@ -228,24 +245,27 @@ jobs:
       - name: Sweep
         timeout-minutes: ${{ inputs.timeout-minutes }}
         env:
-          SHARD: ${{ matrix.shard }}/${{ inputs.shards }}
-          FLAGS: ${{ inputs.sweep }}
+          SEEDBED_JOB_SHARD: ${{ matrix.shard }}/${{ inputs.shards }}
+          SEEDBED_JOB_FLAGS: ${{ inputs.sweep }}
         run: |
+          export -n "${!SEEDBED_JOB_@}"
           shopt -s nullglob
           mkdir -p target/sweep/results
           for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
-          options=(--label "$LABEL" --shard "slice:$SHARD" --results target/sweep/results)
-          if [[ $COMMAND == test ]]; then
+          options=(--label "$SEEDBED_JOB_LABEL" --shard "slice:$SEEDBED_JOB_SHARD" --results target/sweep/results)
+          if [[ $SEEDBED_JOB_COMMAND == test ]]; then
             options+=(--no-fail-fast)
             # The merge job does not build the tests, so it cannot write their bundles.
-            if [[ $PROGRAM_BUNDLES == true ]]; then options+=(--bundles "target/sweep/bugs/shard-${SHARD%/*}"); fi
+            if [[ $SEEDBED_JOB_PROGRAM_BUNDLES == true ]]; then
+              options+=(--bundles "target/sweep/bugs/shard-${SEEDBED_JOB_SHARD%/*}")
+            fi
           fi
           # At the time limit, the runner signals only this shell, and dst must still save its results.
           trap 'kill -TERM $! || true' INT TERM
           # The input is only split at spaces. A word such as `Raft.*` is no pattern for files.
           set -o noglob
           # shellcheck disable=SC2086
-          "$RUNNER_TEMP/dst" "$COMMAND" "${options[@]}" $FLAGS &
+          "$RUNNER_TEMP/dst" "$SEEDBED_JOB_COMMAND" "${options[@]}" $SEEDBED_JOB_FLAGS &
           # A signal also ends the wait, which is then repeated.
           while wait $!; status=$?; kill -0 $! 2>/dev/null; do :; done
           # Exit codes 1 and 4 are verdicts, which the merge job reports. A shard fails only if it cannot do its work.
@@ -254,8 +274,8 @@ jobs:
       - name: Pack the results, even if the shard was interrupted
         if: always()
         env:
-          ARCHIVE: shard-${{ matrix.shard }}-${{ github.run_attempt }}.tar
-        run: tar -cf "$RUNNER_TEMP/$ARCHIVE" -C target/sweep .
+          SEEDBED_JOB_ARCHIVE: shard-${{ matrix.shard }}-${{ github.run_attempt }}.tar
+        run: tar -cf "$RUNNER_TEMP/$SEEDBED_JOB_ARCHIVE" -C target/sweep .
       - uses: actions/upload-artifact@v7
         if: always()
         with:
@@ -271,7 +291,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     # If two merges ran concurrently, each would save the records without the other's sweep.
-    concurrency: ${{ inputs.name }}-records-${{ github.ref }}
+    concurrency:
+      group: ${{ inputs.name }}-records-${{ github.ref }}
+      # By default only one job can wait, and the next one cancels it.
+      queue: max
     defaults:
       run:
         working-directory: ${{ inputs.directory }}
@@ -298,19 +321,20 @@ jobs:
           restore-keys: ${{ inputs.name }}-records-
       - name: Merge
         env:
-          FLAGS: ${{ inputs.merge }}
+          SEEDBED_JOB_FLAGS: ${{ inputs.merge }}
         run: |
+          export -n "${!SEEDBED_JOB_@}"
           shopt -s nullglob
           mkdir -p target/sweep/results
           for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
-          options=(--label "$LABEL" --markdown target/sweep/summary.md --junit target/sweep/junit.xml)
-          if [[ $COMMAND == sweep ]]; then
+          options=(--label "$SEEDBED_JOB_LABEL" --markdown target/sweep/summary.md --junit target/sweep/junit.xml)
+          if [[ $SEEDBED_JOB_COMMAND == sweep ]]; then
             options+=(--bundles target/sweep/bugs)
-            if [[ $PROGRAM_BUNDLES != true ]]; then options+=(--no-program-bundles); fi
+            if [[ $SEEDBED_JOB_PROGRAM_BUNDLES != true ]]; then options+=(--no-program-bundles); fi
           fi
           set -o noglob
           # shellcheck disable=SC2086
-          "$RUNNER_TEMP/dst" merge target/sweep/results "${options[@]}" $FLAGS
+          "$RUNNER_TEMP/dst" merge target/sweep/results "${options[@]}" $SEEDBED_JOB_FLAGS
       - uses: actions/cache/save@v6
         if: always()
         with:
@@ -319,12 +343,19 @@ jobs:
       - name: Write the job summary and the HTML report
         if: always()
         env:
-          DOWNLOAD: gh run download ${{ github.run_id }} --name ${{ inputs.name }}-report-${{ github.run_attempt }}
+          SEEDBED_JOB_ARTIFACT: ${{ inputs.name }}-report-${{ github.run_attempt }}
+          SEEDBED_JOB_DIRECTORY: ${{ inputs.directory }}
         run: |
+          export -n "${!SEEDBED_JOB_@}"
           {
             cat target/sweep/summary.md
-            printf '\n## Files\n\nThe files above and report.html are in an artifact. With this commit checked out:\n\n'
-            printf '    %s --dir target/sweep\n' "$DOWNLOAD"
+            printf '\n## Files\n\nThe files above and report.html are in an artifact. '
+            printf 'To get the tested commit and the artifact, run this in the root of a clone:\n\n'
+            # For a pull request, that is a merge commit on no branch. Its ref moves with each push, but its hash stays.
+            printf '    git fetch origin %s && git checkout --detach FETCH_HEAD\n' "$GITHUB_SHA"
+            if [[ -e $GITHUB_WORKSPACE/.gitmodules ]]; then printf '    git submodule update --init\n'; fi
+            if [[ $SEEDBED_JOB_DIRECTORY != . ]]; then printf '    cd %q\n' "$SEEDBED_JOB_DIRECTORY"; fi
+            printf '    gh run download %s --name %q --dir target/sweep\n' "$GITHUB_RUN_ID" "$SEEDBED_JOB_ARTIFACT"
           } >> "$GITHUB_STEP_SUMMARY"
           "$RUNNER_TEMP/dst" merge target/sweep/results --trends target/sweep/report.html
       - uses: actions/upload-artifact@v7

@@ -9,6 +9,9 @@ use super::git;
 /// Contents by relative path. No permissions are kept.
 pub(super) type Files = BTreeMap<PathBuf, Vec<u8>>;
 
+/// An upload fails if a path has one of these (`path-and-artifact-name-validation.ts` in actions/toolkit).
+const REFUSED: [char; 9] = ['"', ':', '<', '>', '|', '*', '?', '\r', '\n'];
+
 /// What GitHub keeps between jobs.
 #[derive(Default)]
 pub(super) struct Storage {
@@ -41,7 +44,7 @@ impl Storage {
                 if input("include-hidden-files") != "true" {
                     files.retain(|path, _| !path.iter().any(|part| part.to_string_lossy().starts_with('.')));
                 }
-                assert!(!files.keys().any(|path| path.to_string_lossy().contains(['"', ':', '<', '>', '|', '*', '?'])));
+                assert!(!files.keys().any(|path| path.to_string_lossy().contains(REFUSED)), "{:?}", files.keys());
                 assert!(!self.artifacts.contains_key(&name), "the artifact {name} exists");
                 assert_eq!(input("if-no-files-found"), "error");
                 input("retention-days");

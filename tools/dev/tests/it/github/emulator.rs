@@ -14,20 +14,24 @@ use e2e::run;
 use tempfile::TempDir;
 
 use super::actions::Storage;
+use super::git;
 use super::workflow::{Context, Job, Step, Workflow};
 
 /// Stands in for a build of ten minutes, and says whether it would have been one. It has no directory outside of the
-/// repository, and "builds" `$PROGRAM`.
+/// repository, and "builds" `$PROGRAM`. It installs only with the runner's own Rust, whichever the project pins.
+/// A file `build.sh` stands for the crate's build script.
 const CARGO: &str = r#"#!/bin/sh -e
 build() { [ -e "$1" ] || { echo "compiling Seedbed" && mkdir -p "${1%/*}" && echo "$2" > "$1"; }; }
 case $* in
   'fetch --locked') [ -e Cargo.lock ] && ! grep -q 'path = "/' Cargo.toml ;;
   'locate-project --workspace --message-format plain') echo "$PWD/Cargo.toml" ;;
   'dst-release '*)
+    [ ! -e build.sh ] || sh build.sh
     grep -q "^$1 = \"run " .cargo/config.toml
     build "$CARGO_TARGET_DIR/dependencies"
     $CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER "$PROGRAM" "$2" ;;
-  'install --locked --root '*' --git https://'*' seedbed-cli')
+  '+stable install --locked --root '*' --git https://'*' seedbed-cli')
+    shift
     [ "$RUSTFLAGS" = '--cfg madsim' ]
     build "$4/.crates.toml" "$6"
     [ -e "$4/bin/dst" ] || install -D "$PROGRAM" "$4/bin/dst" ;;
@@ -47,7 +51,7 @@ esac
 /// The commands of a machine that are not those of the host.
 const COMMANDS: [(&str, &str); 4] = [
     ("cargo", CARGO),
-    ("rustc", "#!/bin/sh\necho rustc 1.0.0\n"),
+    ("rustc", "#!/bin/sh\n[ \"$1\" = +stable ] || cat rust-toolchain 2>/dev/null || true\necho rustc\n"),
     ("apt-get", APT_GET),
     ("sudo", "#!/bin/sh\nexec env \"$@\"\n"),
 ];
@@ -147,6 +151,11 @@ impl GitHub {
         assert_eq!(failed, failing, "\n{}", self.log);
     }
 
+    /// The hash of the commit that a run tests.
+    pub(super) fn head(&self) -> String {
+        git(self.repository.path(), &["rev-parse", "HEAD"])
+    }
+
     /// The names and contexts of the copies of a job.
     fn matrix(&self, name: &str, job: &Job) -> Vec<(String, Context)> {
         let Some(strategy) = &job.strategy else { return vec![(name.to_owned(), self.context.clone())] };
@@ -221,6 +230,9 @@ impl GitHub {
             .env("GITHUB_PATH", machine.join("path"))
             .env("PROGRAM", &self.program)
             .env("RUNNER_TEMP", context.get("runner.temp"))
+            .env("GITHUB_WORKSPACE", machine.join("workspace"))
+            .env("GITHUB_RUN_ID", self.run.to_string())
+            .env("GITHUB_SHA", self.head())
             .env("GITHUB_OUTPUT", &outputs)
             .env("GITHUB_STEP_SUMMARY", &summary)
             .envs(workflow.env.iter().chain(&step.env).map(|(name, value)| (name, context.expand(value))));

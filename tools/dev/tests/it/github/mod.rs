@@ -39,10 +39,13 @@ for = "100ms"
 do = { restore_disk = "server" }
 "#;
 
-fn git(directory: &Path, args: &[&str]) {
+/// A script that fails if it has a variable that is not from the runner, a shell, the emulator, or for Cargo.
+const NO_VARIABLE_OF_OURS: &str = "! env | grep -Ev '^((GITHUB|RUNNER|CARGO)_.*|PATH|PROGRAM|PWD|OLDPWD|SHLVL|_)='\n";
+
+fn git(directory: &Path, args: &[&str]) -> String {
     let mut git = Command::new("git");
     git.env("GIT_CONFIG_GLOBAL", "/dev/null").args(["-c", "user.name=test", "-c", "user.email=test@example.com"]);
-    run(git.args(args).current_dir(directory)).expect_success();
+    run(git.args(args).current_dir(directory)).expect_success().out.trim_end().to_owned()
 }
 
 /// A repository that is what `dst new system` writes, with a sweep of few seeds in two shards.
@@ -194,6 +197,29 @@ fn the_crate_may_be_in_a_directory_of_the_repository() {
     github.run(NIGHTLY, &[], &[]);
     assert!(github.storage.artifacts["lock-report-1"].contains_key(Path::new("report.html")));
     assert_eq!(github.remembered(), 1);
+    assert_has(&github.summary, &["    cd simulation\n    gh run download 1 --name lock-report-1 "]);
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn the_summary_of_a_pull_request_checks_out_its_merge_commit() {
+    let mut github = new_crate_from_git();
+    github.edit(PULL_REQUEST, "--seeds 200", "--seeds 1");
+    let clone = Project::new(DST_PROGRAMS);
+    git(clone.directory(), &["clone", &format!("file://{}", github.repository.path().display()), "."]);
+
+    // The tested commit is on no branch, and a later push has taken its ref.
+    git(github.repository.path(), &["checkout", "--detach"]);
+    github.commit("build.sh", NO_VARIABLE_OF_OURS);
+    github.run(PULL_REQUEST, &[], &[]);
+    let tested = github.head();
+    git(github.repository.path(), &["commit", "--amend", "--message=a later merge"]);
+    git(github.repository.path(), &["update-ref", "refs/pull/1/merge", "HEAD"]);
+
+    for line in github.summary.lines().filter(|line| line.starts_with("    git ")) {
+        clone.shell(line);
+    }
+    assert_eq!(git(clone.directory(), &["rev-parse", "HEAD"]), tested);
 }
 
 #[test]
@@ -212,7 +238,11 @@ fn bad_input_is_red_and_says_why() {
     github.run(NIGHTLY, &[], &["build"]);
     assert_has(&github.log, &["::error::expected from 1 to 256 shards, found 0"]);
 
-    github.edit(NIGHTLY, "shards: 0", "shards: 1");
+    github.edit(NIGHTLY, "shards: 0", "shards: 1\n      name: store/night");
+    github.run(NIGHTLY, &[], &["build"]);
+    assert_has(&github.log, &["change the input 'name'"]);
+
+    github.edit(NIGHTLY, "store/night", "the store");
     github.edit(NIGHTLY, "no-write-back", "no-such-bug");
     github.run(NIGHTLY, &[], &["merge", "shard 1"]);
     assert_has(&github.log, &["first_store.no-such-bug"]);

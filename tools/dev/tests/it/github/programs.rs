@@ -1,8 +1,10 @@
 //! The workflows that `dst new workflows` writes.
 
 use e2e::{Exit, Project, assert_has};
+use serde_json::{Value, json};
 
 use super::emulator::{Fault, GitHub};
+use super::{NO_VARIABLE_OF_OURS, actions};
 use crate::DST_PROGRAMS;
 
 const NIGHTLY: &str = ".github/workflows/seedbed-nightly.yml";
@@ -117,6 +119,61 @@ fn an_argument_with_a_pattern_reaches_dst_unchanged() {
     github.commit("test.sh", "[ \"$*\" = 'Raft.* go.?od' ]\n");
     github.edit(PULL_REQUEST, "./...", "-- sh test.sh Raft.* go.?od");
     github.run(PULL_REQUEST, &[], &[]);
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn neither_the_setup_nor_dst_inherits_a_variable_of_the_workflow() {
+    const PULL_REQUEST: &str = ".github/workflows/seedbed-tests-pull-request.yml";
+    let mut github = with_workflows("go.mod", "module example.com/bank\n");
+    github.commit("check.sh", NO_VARIABLE_OF_OURS);
+    // The builds that `dst` starts have its environment, so the setup also puts the check in front of it.
+    let wrap = r#"cd "$RUNNER_TEMP"; mv dst real
+        printf '#!/bin/sh\nsh check.sh && exec "$RUNNER_TEMP/real" "$@"; exit 2' >dst; chmod +x dst"#;
+    github.commit("wrap.sh", wrap);
+    github.edit(PULL_REQUEST, "#setup: sudo apt-get install --yes protobuf-compiler", "setup: sh check.sh; sh wrap.sh");
+    github.edit(PULL_REQUEST, "--seeds 20 ./...", "--seeds 1 -- /bin/true");
+    github.run(PULL_REQUEST, &[], &[]);
+
+    github.edit(PULL_REQUEST, "sh check.sh", "INSTALL=x sh check.sh");
+    github.run(PULL_REQUEST, &[], &["check", "merge", "shard 1"]);
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn the_toolchain_of_the_project_does_not_build_dst() {
+    const PULL_REQUEST: &str = ".github/workflows/seedbed-tests-pull-request.yml";
+    let mut github = with_workflows("go.mod", "module example.com/bank\n");
+    github.edit(PULL_REQUEST, "--seeds 20 ./...", "--seeds 1 -- /bin/true");
+    for (version, is_built) in [("1.70", true), ("1.80", false)] {
+        github.commit("rust-toolchain", version);
+        github.run(PULL_REQUEST, &[], &[]);
+        assert_eq!(github.built_and_saved(), (is_built, is_built));
+    }
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn a_bundle_passes_through_an_artifact_whatever_its_files_are_called() {
+    const PULL_REQUEST: &str = ".github/workflows/seedbed-tests-pull-request.yml";
+    let mut github = with_workflows("go.mod", "module example.com/bank\n");
+    for name in ["00:00:00.log", "\"<>|*?\\", "two\r\nlines"] {
+        github.commit(&format!("logs/{name}"), name);
+    }
+    // An executable is also mapped, and can see its own path.
+    let setup = "setup: cp /bin/cat a:b";
+    github.commit("test.sh", "./a:b logs/* /proc/self/maps; exit 1\n");
+    github.edit(PULL_REQUEST, "#setup: sudo apt-get install --yes protobuf-compiler", setup);
+    github.edit(PULL_REQUEST, "#program-bundles", "program-bundles");
+    github.edit(PULL_REQUEST, "--seeds 20 ./...", "--seeds 1 -- sh test.sh");
+    github.run(PULL_REQUEST, &[], &["merge"]);
+
+    let elsewhere = Project::new(DST_PROGRAMS);
+    actions::write(elsewhere.directory(), &github.storage.artifacts["tests-pull-request-report-1"]);
+    let bundle = elsewhere.shell("ls -d bugs/shard-1/*").out;
+    let report: Value = serde_json::from_str(&elsewhere.read(format!("{}/report.json", bundle.trim()))).unwrap();
+    let replayed = elsewhere.dst(&format!("replay {bundle} --json")).expect(Exit::BugFound);
+    replayed.expect_json(json!({ "digest": report["digest"] }));
 }
 
 fn has_uploaded_bundle(github: &GitHub) -> bool {
