@@ -27,6 +27,20 @@ const SCRIPT: (&str, &str) = ("DST_RUNNER", r#" printf '\0\0%s\0' "$0"; cat /pro
 const RUNNABLE_TARGETS: [&str; 4] =
     ["x86_64-unknown-linux-gnu", "x86_64-unknown-linux-musl", "i686-unknown-linux-gnu", "i686-unknown-linux-musl"];
 
+/// The options of `cargo test` that select targets. Those with a value end in `=`.
+const SELECTIONS: [&str; 10] = [
+    "--lib",
+    "--bins",
+    "--bin=",
+    "--tests",
+    "--test=",
+    "--examples",
+    "--example=",
+    "--benches",
+    "--bench=",
+    "--all-targets",
+];
+
 /// The tests of one target of a Cargo package.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -49,9 +63,9 @@ pub struct TestTarget {
 
 impl TestTarget {
     /// Builds the targets that `cargo test` would run in the given directory with the given options, each of which must
-    /// be a single word. Cargo writes its progress and errors to standard error. Doctests are not targets, so the
-    /// options must exclude them. `atomics` is the loader's object file with the counted atomic operations; without
-    /// it, the build is the ordinary one.
+    /// be a single word. Cargo writes its progress and errors to standard error. If the options select no targets,
+    /// the examples are built too. Doctests are left out. `atomics` is the loader's object file with the counted atomic
+    /// operations; without it, the build is the ordinary one.
     ///
     /// # Errors
     ///
@@ -166,6 +180,10 @@ fn build_targets(directory: &Path, flags: &[String], atomics: Option<&[u8]>) -> 
 
     // The second command builds nothing. It shows which executables Cargo would start, and with which variables.
     let mut dry_run = cargo_test(directory, instrumented.as_ref(), flags);
+    if !flags.iter().any(|flag| SELECTIONS.iter().any(|start| flag.starts_with(start))) {
+        // These are the same executables, without the doctests, which Cargo would compile now.
+        dry_run.arg("--tests");
+    }
     dry_run.envs([SCRIPT]);
     for target in RUNNABLE_TARGETS {
         // Unlike `--config`, a variable also overrides a runner that the user's files give as an array.

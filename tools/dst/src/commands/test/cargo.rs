@@ -106,15 +106,14 @@ impl CargoFlags {
         self.build.iter().chain(&self.selection).next().map(String::as_str)
     }
 
-    /// What to do with these flags, and with the filters and the arguments of libtest.
-    pub(super) fn plan<'a>(
-        &self,
-        libtest: impl IntoIterator<Item = &'a String>,
-        time_limit: Option<Duration>,
-    ) -> Result<Plan> {
-        let libtest = Libtest::try_parse_from(libtest)?;
-        // The default targets are those of a plain `cargo test`, without its doctests.
-        let selection = if self.selection.is_empty() { vec!["--tests".to_owned()] } else { self.selection.clone() };
+    /// What to do with these flags, the filters before `--`, and the arguments of libtest after it.
+    pub(super) fn plan(&self, filters: &[String], libtest: &[String], time_limit: Option<Duration>) -> Result<Plan> {
+        let libtest = Libtest::try_parse_from(filters.iter().chain(libtest))?;
+        let mut selection = self.selection.clone();
+        if selection.is_empty() && !filters.is_empty() {
+            // With a filter before `--`, `cargo test` does not build the examples.
+            selection.push("--tests".to_owned());
+        }
         let ignored = match (libtest.ignored, libtest.include_ignored) {
             (true, _) => Ignored::Only,
             (_, true) => Ignored::Included,

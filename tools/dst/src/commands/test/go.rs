@@ -1,12 +1,11 @@
 //! The flags of `go test` that `dst test` accepts.
 
-use std::ffi::OsString;
 use std::time::Duration;
 
 use anyhow::Result;
-use clap::Args;
+use clap::{Arg, Args};
 
-use super::plan::{Plan, Stop};
+use super::plan::{MAX_TIME_LIMIT, Plan, Stop};
 use crate::base::exit::BadInput;
 use crate::report::test::GoStyle;
 use crate::sweep::test::go::Go;
@@ -18,17 +17,6 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The virtual time that an executable gets beyond its timeout, for `TestMain` and to print its goroutines.
 const GRACE: Duration = Duration::from_secs(60);
 
-/// The flags of Go for which `dst test` has one of its own.
-const RENAMED: [(&str, &str); 2] = [("count", "seeds"), ("timeout", "virtual-timeout")];
-
-/// The beginnings of the flags that are refused, each with the reason and what to do.
-const REFUSED: [(&[&str], &str); 4] = [
-    (&["msan", "asan"], "of the sanitizers, only `-race` is supported; run the others with `go test`"),
-    (&["bench", "cpuprofile", "memprofile"], "computation takes no virtual time; use `go test` for measurements"),
-    (&["cover", "fuzz"], "each run discards the files that it writes; use `go test` for this"),
-    (&["json"], "use `--json`, which has another format, or `--junit FILE`"),
-];
-
 /// The flags that were given for `go test`.
 #[derive(Debug, Args)]
 #[command(
@@ -37,7 +25,7 @@ const REFUSED: [(&[&str], &str); 4] = [
 #[group(id = "go")]
 pub(super) struct GoFlags {
     /// Run only the tests, examples and subtests that match REGEXP
-    #[arg(long, value_name = "REGEXP", overrides_with = "run")]
+    #[arg(long, value_name = "REGEXP")]
     run: Option<Pattern>,
     /// Skip the tests that match REGEXP
     #[arg(long, value_name = "REGEXP")]
@@ -46,23 +34,23 @@ pub(super) struct GoFlags {
     #[arg(long, value_name = "REGEXP", conflicts_with = "run")]
     list: Option<Pattern>,
     /// Print a line for each test, and the first seed's output
-    #[arg(short = 'v')]
-    verbose: bool,
+    #[arg(short = 'v', switch())]
+    verbose: Option<bool>,
     /// Tell long-running tests to finish sooner or skip themselves
-    #[arg(long)]
-    short: bool,
+    #[arg(long, switch())]
+    short: Option<bool>,
     /// Do not start new tests after the first failure
-    #[arg(long, conflicts_with = "no_fail_fast")]
-    failfast: bool,
+    #[arg(long, switch())]
+    failfast: Option<bool>,
     /// With --together, run the tests in random order; `on` derives the order from the seed
-    #[arg(long, value_name = "on|N", requires = "together")]
+    #[arg(long, value_name = "on|off|N", value_parser = order, allow_negative_numbers = true)]
     shuffle: Option<String>,
     /// The maximum number of tests that run in parallel
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     parallel: Option<u16>,
     /// Build with the race detector, so that a data race fails its test
-    #[arg(long)]
-    race: bool,
+    #[arg(long, switch())]
+    race: Option<bool>,
     /// Build with these tags
     #[arg(long, value_name = "TAGS")]
     tags: Option<String>,
@@ -82,12 +70,12 @@ impl GoFlags {
             ("-run", run.is_some()),
             ("-skip", skip.is_some()),
             ("-list", list.is_some()),
-            ("-v", *verbose),
-            ("-short", *short),
-            ("-failfast", *failfast),
+            ("-v", verbose.is_some()),
+            ("-short", short.is_some()),
+            ("-failfast", failfast.is_some()),
             ("-shuffle", shuffle.is_some()),
             ("-parallel", parallel.is_some()),
-            ("-race", *race),
+            ("-race", race.is_some()),
             ("-tags", tags.is_some()),
             ("-vet", vet.is_some()),
             ("-args", !args.is_empty()),
@@ -95,17 +83,40 @@ impl GoFlags {
         given.into_iter().find(|(_, is_given)| *is_given).map(|(name, _)| name)
     }
 
+    /// The value of `-shuffle`, unless the tests keep their order.
+    fn shuffled(&self) -> Option<String> {
+        self.shuffle.clone().filter(|order| order != "off")
+    }
+
+    /// Checks the flags against `--together` and `--no-fail-fast`.
+    ///
+    /// # Errors
+    ///
+    /// If one of them would have no effect.
+    pub(super) fn check(&self, is_together: bool, no_fail_fast: bool) -> Result<()> {
+        if self.shuffled().is_some() && !is_together {
+            let title = "`-shuffle` has no effect, because each test runs in a process of its own";
+            return Err(BadInput::error(title, "remove it, or add --together"));
+        }
+        if self.failfast == Some(true) && no_fail_fast {
+            return Err(BadInput::error("`-failfast` contradicts `--no-fail-fast`", "remove one of them"));
+        }
+        Ok(())
+    }
+
     /// What to do with these flags and packages.
     pub(super) fn plan(&self, packages: &[String], timeout: Option<Duration>) -> Plan {
         let word = |name: &str, value: Option<String>| value.map(|value| format!("-{name}={value}"));
-        let flags =
-            [self.race.then(|| "-race".to_owned()), word("tags", self.tags.clone()), word("vet", self.vet.clone())];
+        // `-race=false` is passed on too, since it overrides `GOFLAGS`.
+        let race = self.race.map(|is_on| if is_on { "-race" } else { "-race=false" }.to_owned());
+        let flags = [race, word("tags", self.tags.clone()), word("vet", self.vet.clone())];
         let test_args = [
-            self.short.then(|| "-test.short".to_owned()),
-            word("test.shuffle", self.shuffle.clone()),
+            (self.short == Some(true)).then(|| "-test.short".to_owned()),
+            word("test.shuffle", self.shuffled()),
             word("test.parallel", self.parallel.map(|most| most.to_string())),
         ];
-        let timeout = timeout.unwrap_or(DEFAULT_TIMEOUT);
+        let timeout = timeout.unwrap_or(DEFAULT_TIMEOUT).min(MAX_TIME_LIMIT - GRACE);
+        let is_verbose = self.verbose == Some(true);
         Plan {
             framework: Box::new(Go {
                 packages: packages.to_vec(),
@@ -115,43 +126,42 @@ impl GoFlags {
                 skip: self.skip.clone(),
                 timeout,
             }),
-            style: Box::new(GoStyle { is_verbose: self.verbose }),
-            time_limit: timeout.saturating_add(GRACE),
+            style: Box::new(GoStyle { is_verbose }),
+            time_limit: timeout + GRACE,
             only_lists: self.list.is_some(),
-            shows_output: self.verbose,
-            stop: if self.failfast { Stop::AfterTest } else { Stop::Never },
+            shows_output: is_verbose,
+            stop: if self.failfast == Some(true) { Stop::AfterTest } else { Stop::Never },
             omits_doctests: false,
             help_if_none: "`cargo dst test -list . ./...` lists the tests, and `-v` shows why they skip themselves",
         }
     }
 }
 
-/// Rewrites flags in Go's spelling for clap: `-run` becomes `--run`, and `-count` becomes `--seeds`. `is_flag` returns
-/// whether `dst test` has a long flag of a given name.
-///
-/// # Errors
-///
-/// If one is a flag of `go test` that cannot work in the simulator.
-pub(super) fn respell(args: &mut [OsString], is_flag: impl Fn(&str) -> bool) -> Result<()> {
-    for arg in args.iter_mut().take_while(|arg| *arg != "--") {
-        let Some(word) = arg.to_str().and_then(|arg| arg.strip_prefix('-')) else { continue };
-        let (name, value) = word.split_at(word.find('=').unwrap_or(word.len()));
-        if let Some((_, help)) = REFUSED.iter().find(|(names, _)| names.iter().any(|it| name.starts_with(it))) {
-            return Err(BadInput::error(format!("`dst test` does not support the flag `-{name}` of `go test`"), *help));
-        }
+/// The settings of a switch of Go, which may have a value after `=`.
+trait Switch {
+    fn switch(self) -> Self;
+}
 
-        let name = RENAMED.iter().find(|(go, _)| *go == name).map_or(name, |(_, own)| own);
-        // All words after `-args` belong to the test executable.
-        let is_last = name.trim_start_matches('-') == "args";
-        // Cargo's short flags may be joined, and followed by a value: `-rpNAME`.
-        let is_cargo_shorts = name.trim_start_matches('r').starts_with(['p', 'F']) && !is_flag(name);
-        let is_short = name.len() < 2 || is_cargo_shorts;
-        if !name.starts_with('-') && !is_short {
-            *arg = format!("--{name}{value}").into();
-        }
-        if is_last {
-            break;
-        }
+impl Switch for Arg {
+    fn switch(self) -> Arg {
+        let flag = self.value_name("BOOL").value_parser(boolean);
+        flag.num_args(0..=1).require_equals(true).default_missing_value("true")
     }
-    Ok(())
+}
+
+/// Parses the value of a switch, as `strconv.ParseBool` does.
+fn boolean(text: &str) -> Result<bool, String> {
+    match text {
+        "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),
+        "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(false),
+        _ => Err("expected `true` or `false`".to_owned()),
+    }
+}
+
+/// Checks the value of `-shuffle`. A test executable would fail with any other.
+fn order(text: &str) -> Result<String, String> {
+    if text == "on" || text == "off" || text.parse::<i64>().is_ok() {
+        return Ok(text.to_owned());
+    }
+    Err("expected `on`, `off` or an integer".to_owned())
 }

@@ -1,11 +1,13 @@
 //! `dst test`: the existing tests of a Cargo workspace or a Go module, or any test command, each under many seeds.
 //!
 //! `choice` decides on the framework, `cargo` and `go` turn their flags into a `Plan`, and `plan` carries that out.
+//! Before all that, `go_spelling` rewrites or refuses the flags that are written as for `go test`.
 
 mod cargo;
 mod choice;
 mod cluster;
 mod go;
+mod go_spelling;
 mod kept;
 mod plan;
 mod progress;
@@ -40,11 +42,12 @@ use cargo::CargoFlags;
 use choice::{Given, Kind};
 use cluster::ClusterTest;
 use go::GoFlags;
-use plan::{DEFAULT_TIME_LIMIT, Executed, Execution, Plan, Stop};
+use plan::{DEFAULT_TIME_LIMIT, Executed, Execution, MAX_TIME_LIMIT, Plan, Stop};
 
 /// The flags of `dst test`.
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+// As in Go, the last use of a flag counts.
+#[command(after_help = EXAMPLES, args_override_self = true)]
 pub(crate) struct TestArgs {
     /// For Rust, run only the tests whose names contain one of these filters; for Go, the packages to test, such as
     /// `./...`
@@ -64,8 +67,9 @@ pub(crate) struct TestArgs {
     /// Label the run, for example with the date; the label determines the first seed
     #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
     label: Option<String>,
-    /// Fail a test that takes longer than this in virtual time [default: 1h, or 10m for Go]
-    #[arg(long, value_name = "DURATION", value_parser = flags::timeout)]
+    /// Fail a test that takes longer than this in virtual time. The maximum is a day, which 0 also selects [default:
+    /// 1h, or 10m for Go]
+    #[arg(long, value_name = "DURATION", value_parser = virtual_timeout)]
     virtual_timeout: Option<Duration>,
     /// Run each executable's tests in one process, to find tests that interfere with each other
     #[arg(long)]
@@ -141,7 +145,12 @@ tests\" in the Seedbed book.";
 /// If one is a flag of `go test` that is not supported.
 pub(super) fn respell(args: &mut [OsString]) -> Result<()> {
     let command = TestArgs::augment_args(Command::new("test"));
-    go::respell(args, |name| command.get_arguments().any(|flag| flag.get_long() == Some(name)))
+    go_spelling::respell(args, |name| command.get_arguments().any(|flag| flag.get_long() == Some(name)))
+}
+
+/// Parses the limit on virtual time. To Go, 0 means no limit, and scripts also write a huge one for that.
+fn virtual_timeout(text: &str) -> Result<Duration, String> {
+    flags::duration(text).map(|limit| if limit.is_zero() { MAX_TIME_LIMIT } else { limit.min(MAX_TIME_LIMIT) })
 }
 
 impl TestArgs {
@@ -154,8 +163,11 @@ impl TestArgs {
             trailing: self.trailing.first().map(String::as_str),
         };
         let mut plan = match choice::choose(given, directory)? {
-            Kind::Cargo => self.cargo.plan(self.selectors.iter().chain(&self.trailing), self.virtual_timeout)?,
-            Kind::Go => self.go.plan(&self.selectors, self.virtual_timeout),
+            Kind::Cargo => self.cargo.plan(&self.selectors, &self.trailing, self.virtual_timeout)?,
+            Kind::Go => {
+                self.go.check(self.together, self.no_fail_fast)?;
+                self.go.plan(&self.selectors, self.virtual_timeout)
+            }
             Kind::Command => self.plan_command()?,
         };
         if self.no_fail_fast {

@@ -33,6 +33,9 @@ const NO_HARNESS: &str = "needs libtest, but has `harness = false`";
 /// The virtual time that a run may take, unless its framework has a default of its own.
 pub(super) const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(3600);
 
+/// The most virtual time that a test can get, since it runs in one phase of its scenario.
+pub(super) const MAX_TIME_LIMIT: Duration = Duration::from_secs(24 * 3600);
+
 /// What the flags of a framework ask for.
 pub(super) struct Plan {
     pub framework: Box<dyn Framework>,

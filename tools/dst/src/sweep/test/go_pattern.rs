@@ -6,6 +6,8 @@ use std::str::FromStr;
 
 use regex_lite::Regex;
 
+use super::go_regexp;
+
 /// Alternatives that are separated by `|`, each with a regular expression for each level of subtests.
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
@@ -54,9 +56,14 @@ impl FromStr for Pattern {
 
     fn from_str(text: &str) -> Result<Pattern, String> {
         let alternative = |text: &str| {
-            let test = split(text, '/')[0];
-            let regex = Regex::new(test).map_err(|error| format!("expected a regular expression: {error}"))?;
-            Ok(Alternative { test: regex, subtests: text[test.len()..].to_owned() })
+            let levels = split(text, '/');
+            // The names of tests have `_` for each space, and so the package `testing` rewrites patterns alike.
+            let compile = |level: &str| go_regexp::compile(&level.replace(char::is_whitespace, "_"));
+            // The executable would exit at an invalid pattern for subtests, which would look like a failure.
+            for subtest in &levels[1..] {
+                compile(subtest)?;
+            }
+            Ok(Alternative { test: compile(levels[0])?, subtests: text[levels[0].len()..].to_owned() })
         };
         let alternatives = split(text, '|').into_iter().map(alternative).collect::<Result<_, String>>()?;
         Ok(Pattern { text: text.to_owned(), alternatives })
@@ -101,6 +108,9 @@ mod tests {
         assert_eq!(narrowed("(Log|Vote)/a/(b|c)|Test/[/|]|Log/d"), "^TestVote$/a/(b|c)|^TestVote$/[/|]");
         assert_eq!(narrowed("/a"), "^TestVote$/a");
         assert_eq!(narrowed(r"Vote\|x"), "");
+        assert_eq!(narrowed(r"^\QTestVote\E$/\Qa.b"), r"^TestVote$/\Qa.b");
         assert!("Vote(".parse::<Pattern>().is_err());
+        assert!("Vote/*".parse::<Pattern>().is_err());
+        assert!("Test vote".parse::<Pattern>().unwrap().matches_all_of("Test_vote"));
     }
 }

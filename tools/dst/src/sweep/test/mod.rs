@@ -11,7 +11,7 @@
 //! | `cargo`, `go`, `command` | the frameworks |
 //! | `cargo_variables` | the variables of Cargo whose values are not saved |
 //! | `output` | what an executable prints in one run |
-//! | `go_pattern` | the patterns of Go's `-run` and `-skip` |
+//! | `go_pattern`, `go_regexp` | the patterns of Go's `-run` and `-skip`, and their regular expressions |
 //! | `driver` | runs the seeds of one test, in rounds |
 //! | `budget` | how many seeds a test gets |
 //! | `fault_points` | the runs of a cluster test with fault points |
@@ -34,6 +34,7 @@ pub(crate) mod driver;
 pub(crate) mod fault_points;
 pub(crate) mod go;
 pub(crate) mod go_pattern;
+mod go_regexp;
 pub(crate) mod output;
 mod recheck;
 pub(crate) mod result;

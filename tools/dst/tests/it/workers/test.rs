@@ -361,6 +361,10 @@ fn in_a_cargo_workspace_a_command_needs_a_path() {
 #[test]
 fn a_flag_of_go_that_cannot_work_is_refused() {
     suite().dst("test -msan ./...").expect(Exit::BadInput).mentions(&["does not support the flag `-msan`"]);
+    for flags in ["-shuffle on", "-together -shuffle never", "-failfast --no-fail-fast", "-short=yes", "-run a/("] {
+        let ended = empty_project().dst(&format!("test ./... {flags}")).expect(Exit::BadInput);
+        assert_eq!(ended.times_said("Go packages") + ended.times_said("install Go"), 0, "{ended}");
+    }
     suite()
         .dst("test --lib -run x")
         .expect(Exit::BadInput)

@@ -5,6 +5,7 @@
 use std::fs;
 
 use e2e::{Exit, Project, assert_has, run};
+use serde_json::json;
 
 use super::test::{empty_project, failed_run, run_block_of_guide};
 
@@ -192,6 +193,46 @@ fn flags_select_as_those_of_go_do() {
     let printed = module.dst("test -run=Table/second|Sees -skip Sees -v -count=1 ./good").expect(Exit::Passed).text();
     assert_has(&printed, &["in TestTable/second_row", "\t1 passed (1 run"]);
     assert!(!printed.contains("first_row"), "{printed}");
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn the_values_that_go_accepts_have_the_same_effect() {
+    let module = module();
+    module.edit("good/good_test.go", "5 * time.Minute", "5 * time.Hour");
+    for (flags, exit) in [
+        ("", Exit::BugFound),
+        ("-timeout 0", Exit::Passed),
+        ("-timeout 1m -test.timeout=9999h -short -short=false", Exit::Passed),
+        ("-timeout=5h30m -race=false -shuffle=off -failfast=0 --no-fail-fast -p 1 -v=F", Exit::Passed),
+        ("-short=true", Exit::Inconclusive),
+    ] {
+        module.dst(&format!(r"test ./good -count 1 -run ^Test\p{{Lu}}\Qleeps\E$ {flags}")).expect(exit);
+    }
+    module
+        .dst(r"test ./good -count 1 -run Table/\Qsecond\E --json")
+        .expect(Exit::Passed)
+        .expect_json(json!({ "runs": 1 }));
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn each_flag_in_the_help_of_go_is_accepted_or_refused_by_name() {
+    let project = empty_project();
+    let help = project.shell("go help test; go help testflag; go help build").out;
+    let flags = Vec::from_iter(help.lines().filter_map(|line| line.strip_prefix("\t-")?.split(' ').next()));
+    assert!(flags.len() > 50, "{help}");
+    for flag in flags {
+        // A flag that is accepted gets as far as the missing package.
+        let value = match flag {
+            "shuffle" => "off",
+            "timeout" => "1s",
+            _ => "1",
+        };
+        let ended = project.dst(&format!("test ./missing -{flag}={value}")).expect(Exit::BadInput);
+        let is_refused = ended.err.contains(&format!("`-{flag}` of `go test`"));
+        assert!(is_refused || ended.err.contains("cannot list the Go packages"), "{ended}");
+    }
 }
 
 #[test]

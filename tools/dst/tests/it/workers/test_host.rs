@@ -79,6 +79,24 @@ fn a_separate_build_directory_never_has_our_builds() {
     assert!(!String::from_utf8_lossy(&executable).contains("__tsan_atomic32"));
 }
 
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn examples_are_built_whenever_cargo_builds_them() {
+    let test = r#"#[test] fn starts() {
+        let example = std::env::current_exe().unwrap().parent().unwrap().with_file_name("examples/hello");
+        assert!(std::process::Command::new(example).status().unwrap().success());
+    }"#;
+    let library = "//! ```\n//! a doctest that does not compile\n//! ```";
+    let project = package(&[("src/lib.rs", library), ("examples/hello.rs", "fn main() {}"), ("tests/start.rs", test)]);
+    project.dst("test --seeds 1 --json").expect(Exit::Passed).expect_json(json!({ "runs": 1 }));
+
+    // Cargo leaves the examples out if it has a target or a filter, except for a filter after `--`.
+    project.write("examples/broken.rs", "no program");
+    for (arguments, exit) in [("starts", Exit::Passed), ("--tests", Exit::Passed), ("-- starts", Exit::BadInput)] {
+        project.dst(&format!("test --seeds 1 {arguments}")).expect(exit);
+    }
+}
+
 /// A `dst test` that has found a failure, and would go on for hours. It leads a process group.
 fn after_a_failure() -> (Project, Running) {
     let project = empty_project();
