@@ -30,6 +30,16 @@ fn eight_shards_add_up_and_none_is_retried() {
     }
 }
 
+/// A quota rejects each pod that does not state all of its quantities.
+#[test]
+#[ignore = "needs a cluster"]
+fn a_namespace_with_a_quota_admits_the_pods() {
+    on_host("kubectl create namespace limited");
+    let hard = "requests.cpu=2,limits.cpu=2,requests.memory=1Gi,limits.memory=16Gi";
+    on_host(&format!("kubectl --namespace limited create quota all --hard {hard}"));
+    submitter().submit(&format!("{PASSING} --tasks 2 -- --namespace limited")).summary(Exit::Passed);
+}
+
 /// The image has the scenario, but no shell, no command and no mount.
 #[test]
 #[ignore = "needs a cluster"]

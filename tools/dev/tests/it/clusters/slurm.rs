@@ -106,6 +106,19 @@ fn a_job_that_cannot_run_is_one_error() {
 
 #[test]
 #[ignore = "needs a cluster"]
+fn a_task_that_is_requeued_and_held_is_not_waited_for() {
+    let submitter = submitter();
+    let mut sweep = submitter.submit("scenarios/lock --for 1h --tasks 1 --scheduler-timeout 5s");
+    let job = sweep.job();
+    until("the task runs", || field(&job, "State") == ["RUNNING"]);
+    on_host(&format!("scontrol requeuehold State=SpecialExit {job}_0"));
+    sweep.end();
+    assert!(sweep.read("err").contains("cancelling the job"));
+    assert_eq!(on_host("squeue -h"), "");
+}
+
+#[test]
+#[ignore = "needs a cluster"]
 fn a_shard_that_fails_shows_its_error() {
     for (change, error) in
         [("rm -r scenarios/lock", "expected the scenario"), ("rm -r ./*/sweeps/*/logs", "without a log")]

@@ -10,6 +10,7 @@ use clap::{Args, ValueEnum};
 use crate::base::exit::BadInput;
 use crate::commands::flags::duration;
 use crate::exec::pool::shard::MAX_SHARDS;
+use crate::sweep::cluster::slurm;
 use crate::sweep::engine::job::{EngineOptions, JobOptions};
 
 /// Kubernetes takes about six minutes to replace a pod of a lost node.
@@ -57,7 +58,7 @@ impl ClusterFlags {
     ///
     /// # Errors
     ///
-    /// If an option is for another scheduler.
+    /// If an option is for another scheduler, or cannot be passed to this one.
     pub(super) fn job(&self, results: Option<&Path>, cpus: Option<u16>) -> Result<Option<JobOptions>> {
         let Some(on) = self.on else { return Ok(None) };
         let engine = match on {
@@ -65,7 +66,10 @@ impl ClusterFlags {
                 let help = "remove it; Slurm runs a copy of this program";
                 return Err(BadInput::error("--image applies only to Kubernetes", help));
             }
-            On::Slurm => EngineOptions::Slurm,
+            On::Slurm => {
+                slurm::check_options(&self.options)?;
+                EngineOptions::Slurm
+            }
             On::Kubernetes => EngineOptions::Kubernetes {
                 image: self.image.clone().expect("--on kubernetes requires --image"),
                 volume: self.volume.clone(),

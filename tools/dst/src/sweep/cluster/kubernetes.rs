@@ -19,6 +19,10 @@ use crate::base::{files, text};
 /// Where a pod has the results directory.
 const MOUNT: &str = "/results";
 
+/// The memory that a pod requests for each CPU without `--memory`. The default limit of a run is far more than most
+/// runs need, and requesting it would leave most CPUs of a machine idle.
+const USUAL_MEMORY: u64 = 512 << 20;
+
 /// A Job on Kubernetes.
 pub(crate) struct Kubernetes<'a> {
     job: Job<'a>,
@@ -46,6 +50,19 @@ impl<'a> Kubernetes<'a> {
             None => results.canonicalize()?.display().to_string(),
         };
         Ok(Kubernetes { job, image, volume, owner: (directory.uid(), directory.gid()), name: String::new() })
+    }
+
+    /// The requests and the limits of a pod. A namespace with a quota on one of them rejects a pod that omits it.
+    fn resources(&self) -> String {
+        let cpus = self.job.cpus;
+        let limits = self.job.directory.definition.request.limits;
+        let memory = |per_cpu: u64| format!(", memory: {}Mi", per_cpu.div_ceil(1 << 20) * u64::from(cpus));
+
+        let request = memory(limits.memory.and(limits.memory_bytes()).unwrap_or(USUAL_MEMORY));
+        // A run must reach its own limit first, since that costs only this run, whereas the kernel kills the whole
+        // shard. Each CPU may have a second worker that idles with up to half as much, and the shard needs some too.
+        let limit = limits.memory_bytes().map(|bytes| memory(bytes.saturating_mul(2))).unwrap_or_default();
+        format!("{{requests: {{cpu: {cpus}{request}}}, limits: {{cpu: {cpus}{limit}}}}}")
     }
 
     fn kubectl(&self, args: &[&str], input: &str, stop: &Stop) -> Result<String> {
@@ -124,7 +141,7 @@ impl Engine for Kubernetes<'_> {
         let Kubernetes { job, image, volume, owner: (user, group), .. } = self;
         let sweep = &job.directory.name;
         let tasks = job.shards.len();
-        let cpus = job.cpus;
+        let resources = self.resources();
 
         // JSON is valid YAML, so `json!` is used to quote arbitrary text.
         let (source, within) = match volume.split_once('/').unwrap_or((volume, "")) {
@@ -163,7 +180,7 @@ spec:
         - name: dst
           image: {image}
           args: {arguments}
-          resources: {{requests: {{cpu: {cpus}}}}}
+          resources: {resources}
           volumeMounts: [{{name: results, mountPath: {MOUNT}{within}}}]
       volumes:
         - name: results

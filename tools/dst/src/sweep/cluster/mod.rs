@@ -1,5 +1,5 @@
 //! Runs the shards of a sweep as a job of a cluster scheduler. The modules `slurm` and `kubernetes` support one
-//! scheduler each, and `client` calls their command-line clients.
+//! scheduler each, `slurm_states` interprets Slurm's answers, and `client` calls the command-line clients.
 //!
 //! Each task of the job runs `dst resume --index`, whose exit code only says whether to retry. A scheduler is asked
 //! whether the job goes on, and why a task failed. It is never asked for the verdict, which comes from the results.
@@ -7,6 +7,7 @@
 pub(crate) mod client;
 pub(crate) mod kubernetes;
 pub(crate) mod slurm;
+mod slurm_states;
 
 use std::time::Duration;
 

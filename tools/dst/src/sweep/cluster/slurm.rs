@@ -9,7 +9,9 @@ use anyhow::{Context, Result, anyhow};
 use tempfile::TempPath;
 
 use super::client::{call, submission_error};
+use super::slurm_states::TaskState;
 use super::{Engine, Job, RETRIES, Status, error_in, tail_of};
+use crate::base::exit::BadInput;
 use crate::base::stop::Stop;
 use crate::base::{build, text};
 
@@ -18,14 +20,6 @@ const MAX_ARRAY: usize = 1000;
 
 /// The directory of the tasks' logs, in the directory of the sweep.
 const LOGS: &str = "logs";
-
-/// The states of a task that will not run again.
-const ENDED: [&str; 9] =
-    ["BOOT_FAIL", "CANCELLED", "COMPLETED", "DEADLINE", "FAILED", "NODE_FAIL", "OUT_OF_MEMORY", "PREEMPTED", "TIMEOUT"];
-
-/// Parts of the reasons for which a task waits until somebody intervenes, such as `PartitionTimeLimit`.
-const BLOCKING_REASONS: [&str; 10] =
-    ["Partition", "Held", "held", "Hold", "Invalid", "NotAllowed", "BadConstraints", "Never", "PerJob", "QOSMin"];
 
 /// A job on Slurm.
 pub(crate) struct Slurm<'a> {
@@ -41,6 +35,20 @@ pub(crate) struct Slurm<'a> {
     cluster: Option<String>,
     /// The state and the node of each task that has ended. Slurm forgets them after five minutes.
     ended: BTreeMap<usize, (String, String)>,
+}
+
+/// Checks that the user's options fit into a directive of the job file.
+///
+/// # Errors
+///
+/// If one has a line break, after which the rest would be a shell command. Or if one is empty, since `sbatch` ignores
+/// the rest of a directive from such a word on.
+pub(crate) fn check_options(options: &[String]) -> Result<()> {
+    let Some(option) = options.iter().find(|option| option.is_empty() || option.contains(['\n', '\r'])) else {
+        return Ok(());
+    };
+    let title = format!("expected an option for `sbatch`, found {option:?}");
+    Err(BadInput::error(title, "an `#SBATCH` line can have neither a line break nor an empty word; remove it"))
 }
 
 impl<'a> Slurm<'a> {
@@ -170,29 +178,28 @@ exit $code
         };
 
         let mut running = 0;
-        let mut reasons = Vec::new();
+        let mut queued = None;
+        let mut blocked = None;
         for line in answer.lines() {
             let [id, index, state, node, reason] = line.splitn(5, '|').collect::<Vec<_>>()[..] else { continue };
-            if state == "PENDING" {
-                reasons.push(reason);
-            } else if !ENDED.contains(&state) {
-                running += 1;
-            } else if let Some(array) = self.arrays.iter().position(|array| array == id)
-                && let Ok(index) = index.parse::<usize>()
-            {
-                self.ended.insert(array * MAX_ARRAY + index, (state.to_owned(), node.to_owned()));
+            let why = || format!("{} ({reason})", state.to_lowercase());
+            match TaskState::of(state, reason) {
+                TaskState::Running => running += 1,
+                TaskState::Queued => queued = queued.or_else(|| Some(why())),
+                TaskState::Blocked => blocked = blocked.or_else(|| Some(why())),
+                TaskState::Ended => {
+                    if let Some(array) = self.arrays.iter().position(|array| array == id)
+                        && let Ok(index) = index.parse::<usize>()
+                    {
+                        self.ended.insert(array * MAX_ARRAY + index, (state.to_owned(), node.to_owned()));
+                    }
+                }
             }
         }
         if running > 0 {
             return Ok(Status::Running(running));
         }
-
-        let temporary = reasons.iter().find(|reason| !BLOCKING_REASONS.iter().any(|part| reason.contains(part)));
-        Ok(match (temporary, reasons.first()) {
-            (Some(reason), _) => Status::Queued(format!("pending ({reason})")),
-            (None, Some(reason)) => Status::Blocked(format!("pending ({reason})")),
-            (None, None) => Status::Over,
-        })
+        Ok(queued.map(Status::Queued).or(blocked.map(Status::Blocked)).unwrap_or(Status::Over))
     }
 
     fn cancel(&self) -> Result<()> {

@@ -77,6 +77,27 @@ fn bad_flags_write_nothing() {
 }
 
 #[test]
+fn an_option_that_would_break_its_directive_is_refused() {
+    let project = project();
+    for option in ["--comment=nightly\ntouch ran", "--partition=batch\r", ""] {
+        let mut print = project.command(&format!("{SLURM} --print --"));
+        assert_eq!(run(print.args([option, "--hold"])).expect(Exit::BadInput).out, "");
+        assert!(!project.path("results").exists());
+    }
+}
+
+#[test]
+fn the_memory_of_a_pod_follows_its_cpus_and_the_limit_of_a_run() {
+    for (flags, resources) in [
+        ("--jobs 3 --memory 1GB", "{requests: {cpu: 3, memory: 2862Mi}, limits: {cpu: 3, memory: 5724Mi}}"),
+        ("--memory none", "{requests: {cpu: 1, memory: 512Mi}, limits: {cpu: 1}}"),
+    ] {
+        let file = project().dst(&format!("{KUBERNETES} --print {flags}")).expect(Exit::Passed).out;
+        assert_eq!(file.lines().find_map(|line| line.trim().strip_prefix("resources: ")), Some(resources));
+    }
+}
+
+#[test]
 fn a_missing_client_and_a_refused_job_are_one_error() {
     for (line, client) in [(SLURM, "sbatch"), (KUBERNETES, "kubectl")] {
         let project = project();
@@ -133,6 +154,7 @@ fn transient_client_errors_and_late_files_are_tolerated() {
 fn no_job_is_waited_for_forever() {
     for (squeue, error, is_cancelled) in [
         ("echo '7|0|PENDING||PartitionTimeLimit'", "pending (PartitionTimeLimit)", true),
+        ("echo '7|0|REQUEUE_HOLD||JobHeldUser'; echo '7|1|FAILED|n1|None'", "requeue_hold (JobHeldUser)", true),
         ("echo no controller >&2; exit 1", "no controller", true),
         ("echo Invalid job id specified >&2; exit 1", "the job has ended, but shard 1 has not finished", false),
     ] {
