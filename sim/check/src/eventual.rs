@@ -23,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::history::{completed, not_failed};
 use crate::models::{CounterOp, CounterRet, SetOp, SetRet};
 use crate::sums::Sums;
+use crate::values::Values;
 use crate::violation::seconds;
 use crate::{Conclusion, Details, Invocation, Missed, Operation, Violation, Violations, sort};
 
@@ -59,11 +60,16 @@ pub(crate) struct Addition {
 /// A violation is about `made-up` if a read contains an element that nobody had begun to add, and about `lost` if a
 /// final read lacks an element that was added or read before the final read began.
 pub fn set(all: &[Operation<SetOp, SetRet>], finals: &[u64]) -> Violations {
-    check_set(all, finals, &seconds)
+    check_set(all, finals, &seconds, Values::DECIMAL)
 }
 
-/// As [`set`], with a function that shows times.
-pub(crate) fn check_set(all: &[Operation<SetOp, SetRet>], finals: &[u64], time: &dyn Fn(u64) -> String) -> Violations {
+/// As [`set`], with its own way to show times and elements.
+pub(crate) fn check_set(
+    all: &[Operation<SetOp, SetRet>],
+    finals: &[u64],
+    time: &dyn Fn(u64) -> String,
+    values: Values<'_>,
+) -> Violations {
     let mut added = set_additions(all);
     let mut violations = Violations::default();
     for Read { completed: at, found, .. } in set_reads(all) {
@@ -72,6 +78,7 @@ pub(crate) fn check_set(all: &[Operation<SetOp, SetRet>], finals: &[u64], time: 
                 // The read proves that the addition has taken effect, even if its outcome is unknown.
                 Some(addition) if addition.invoked < at => addition.completed = addition.completed.min(at),
                 _ => {
+                    let element = values.one(*element);
                     let text = format!("set: the read at {} contains {element}, which was never added", time(at));
                     violations.add(Violation::about("made-up", text).at(at));
                 }
@@ -90,8 +97,9 @@ pub(crate) fn check_set(all: &[Operation<SetOp, SetRet>], finals: &[u64], time: 
         let Some(first) = lost.first() else { continue };
 
         let text = format!(
-            "set: the final read at {} lacks {first}, which was in the set at {}; {} lost in all",
+            "set: the final read at {} lacks {}, which was in the set at {}; {} lost in all",
             time(at),
+            values.one(*first),
             time(added[first].completed),
             lost.len()
         );

@@ -29,6 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::history::{completed, not_failed};
+use crate::values::Values;
 use crate::violation::seconds;
 use crate::{Conclusion, Operation, Violation, Violations, sort};
 
@@ -85,16 +86,17 @@ type History = [Operation<LogOp, LogRet>];
 /// Checks a history. `is_final` says whether the poll that was invoked at a time is final. The history is undecided if
 /// no poll shows whether an acknowledged message is in its log.
 pub fn check(history: &History, is_final: &dyn Fn(u64) -> bool) -> Conclusion {
-    check_with(history, is_final, &seconds)
+    check_with(history, is_final, &seconds, Values::DECIMAL)
 }
 
-/// As [`check`], with a function that shows times.
+/// As [`check`], with its own way to show times and messages.
 pub(crate) fn check_with(
     history: &History,
     is_final: &dyn Fn(u64) -> bool,
     time: &dyn Fn(u64) -> String,
+    values: Values<'_>,
 ) -> Conclusion {
-    let mut judge = Judge { history, time, violations: Violations::default() };
+    let mut judge = Judge { history, time, values, violations: Violations::default() };
     let contents = judge.reconstruct_logs();
     let batches = batches(history);
 
@@ -207,6 +209,7 @@ fn first_commits(history: &History) -> BTreeMap<(&str, i64), u64> {
 struct Judge<'a> {
     history: &'a History,
     time: &'a dyn Fn(u64) -> String,
+    values: Values<'a>,
     violations: Violations,
 }
 
@@ -229,19 +232,21 @@ impl<'a> Judge<'a> {
             let was_sent = first_sends.get(&(key, msg)).is_some_and(|invoked| *invoked <= at);
 
             if !was_sent {
+                let msg = self.values.one(msg);
                 let text =
                     format!("the poll at {} returned the message {msg}, which had not been sent to this key", time(at));
                 self.report("made-up", key, at, text);
             } else if known.msg != msg {
                 let text = format!(
-                    "the offset {offset} has the message {} at {}, and {msg} at {}",
-                    known.msg,
+                    "the offset {offset} has the message {} at {}, and {} at {}",
+                    self.values.one(known.msg),
                     time(known.at),
+                    self.values.one(msg),
                     time(at)
                 );
                 self.report("inconsistent-offsets", key, at, text);
             } else if first_offset != offset {
-                let text = format!("the message {msg} has the offsets {first_offset} and {offset}");
+                let text = format!("the message {} has the offsets {first_offset} and {offset}", self.values.one(msg));
                 self.report("duplicate", key, at, text);
             }
         }
@@ -280,7 +285,8 @@ impl<'a> Judge<'a> {
             {
                 let text = format!(
                     "{poll} returned offset {offset}, but skipped {} with the message {}",
-                    skipped.offset, skipped.msg
+                    skipped.offset,
+                    self.values.one(skipped.msg)
                 );
                 self.report("poll-skip", key, at.max(skipped.at), text);
             } else {
@@ -321,6 +327,7 @@ impl<'a> Judge<'a> {
             // A poll may stop early, so only an empty one proves that the message is missing.
             let mut later_polls = finals.iter().filter(|poll| poll.key == key && poll.invoked > at);
             if let Some(poll) = later_polls.find(|poll| poll.from <= offset && poll.messages.is_empty()) {
+                let msg = self.values.one(msg);
                 let sent = (self.time)(at);
                 let end = (self.time)(poll.at);
                 let text = format!(
@@ -329,6 +336,7 @@ impl<'a> Judge<'a> {
                 );
                 self.report("lost-write", key, poll.at, text);
             } else if !in_other_polls.contains(&(key, msg)) {
+                let msg = self.values.one(msg);
                 undecided = Some(format!("no final poll shows whether the message {msg} of the key {key} is lost"));
             }
         }

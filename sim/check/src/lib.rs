@@ -26,6 +26,7 @@ pub mod sessions;
 pub mod sort;
 mod sums;
 pub mod transactions;
+mod values;
 mod violation;
 
 pub use error::ParseError;

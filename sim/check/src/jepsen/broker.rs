@@ -158,6 +158,7 @@ impl<'h> Object<'_, 'h> {
             if let Some(at) = message.received()
                 && message.enqueue.is_none_or(|enqueue| enqueue.invoked_ns > at)
             {
+                let value = self.values().one(*value);
                 let text = format!("queue: {value} is delivered at {}, but was not enqueued", self.moment(at));
                 violations.add(Violation::about("made-up", text).at(at));
             }
@@ -187,6 +188,7 @@ impl<'h> Object<'_, 'h> {
         for (nth, Overtaken { by, value }) in overtaken.iter().enumerate() {
             let Receipt { at, value: later } = by;
             if unseen_deliveries.get(nth).is_none_or(|invoked| invoked > at) {
+                let [later, value] = [*later, *value].map(|code| self.values().one(code));
                 let text = format!(
                     "queue: {later} is delivered at {}, but {value} was enqueued before it and has not been delivered",
                     self.moment(*at)
@@ -206,7 +208,8 @@ impl<'h> Object<'_, 'h> {
             let Some(removed) = message.acks.iter().filter_map(Outcome::ok_at).min() else { continue };
             for delivery in message.deliveries.iter().filter(|delivery| delivery.start > removed) {
                 let text = format!(
-                    "queue: {value} is delivered again at {}, after its acknowledgement at {}",
+                    "queue: {} is delivered again at {}, after its acknowledgement at {}",
+                    self.values().one(*value),
                     self.moment(delivery.end),
                     self.moment(removed)
                 );
@@ -257,7 +260,7 @@ impl<'h> Object<'_, 'h> {
         let at = drain.ok_at().expect("only a successful drain shows a loss");
         let text = format!(
             "queue: {}, enqueued at {} and never acknowledged, is missing after the drain at {}; {} lost in all",
-            first.value,
+            self.values().one(first.value),
             self.moment(first.confirmed),
             self.moment(at),
             lost.len()
@@ -279,7 +282,7 @@ impl<'h> Object<'_, 'h> {
         let text = format!(
             "queue: {} is delivered at {} and never acknowledged, but is not delivered again until the drain at {}; {} \
              such in all",
-            first.value,
+            self.values().one(first.value),
             self.moment(last_delivery),
             self.moment(at),
             delivered.len()

@@ -6,6 +6,7 @@ use super::objects::{Object, Verdict};
 use super::set::NO_FINAL_READ;
 use crate::eventual::{self, Addition, counter_additions, counter_reads};
 use crate::history::completed;
+use crate::linearizable::wording::OwnWording;
 use crate::meaning::Meaning;
 use crate::models::{Counter, CounterOp, CounterRet};
 use crate::{Operation, Violation, Violations, sort};
@@ -43,7 +44,7 @@ impl<'h> Object<'_, 'h> {
     /// first, which finds most violations.
     pub(super) fn linearizable_counter(&self, all: &Operations) -> Verdict {
         self.count_hidden_losses(all);
-        match self.search_after::<Counter>(all, self.outside_bounds(all)) {
+        match self.search_after::<Counter>(all, &OwnWording, self.outside_bounds(all)) {
             Verdict::Unknown(why) => Verdict::Unknown(why + ", or check only the level `bounds`"),
             verdict => verdict,
         }

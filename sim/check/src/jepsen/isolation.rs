@@ -6,9 +6,11 @@
 
 use super::history::Call;
 use super::legend::Legend;
-use super::transactions::parse_transactions;
+use super::transactions::{key_legend, parse_transactions};
 use super::{Anomaly, Error, History, Judgement, Model, Options, Validity};
-use crate::transactions::{self, Isolation, Level, Order};
+use crate::Violation;
+use crate::transactions::{self, Isolation, Level, Notation, Order};
+use crate::values::Values;
 use crate::violation::Printer;
 
 /// Checks the transactions, and writes the result to `judgement`.
@@ -31,15 +33,18 @@ pub(super) fn check<'h>(
     }
 
     let printer = Printer { process: &|process| history.process(process), time: &|at| history.moment(at) };
-    let report = transactions::check_with(&all, printer, options.budget);
-    judgement.anomalies = report.anomalies.iter().map(|anomaly| locate(anomaly, legend)).collect();
+    let keys = key_legend(calls, legend);
+    let notation = Notation { keys: keys.map_or(Values::DECIMAL, Legend::values), values: legend.values() };
+    let report = transactions::check_with(&all, printer, notation, options.budget);
+    judgement.anomalies = report.anomalies.iter().map(|anomaly| locate(anomaly, history)).collect();
     let is_forbidden = |anomaly: &transactions::Anomaly| {
         anomaly.is_forbidden_by(weaker) || forbids_lost_updates && anomaly.is_lost_update()
     };
-    for mut violation in report.violations_where(&is_forbidden, &name) {
-        legend.decode_violation(&mut violation);
-        judgement.violations.add(violation);
-    }
+    let mention = |violation: Violation, key: u64, value: u64| {
+        let key = keys.map_or(key.into(), |keys| keys.value(key.into()).to_json());
+        violation.with("key", &key).with("value", &legend.value(value.into()).to_json())
+    };
+    judgement.violations.extend(report.violations_where(&is_forbidden, &name, &mention));
 
     let proven: Vec<Level> = Level::all().filter(|level| report.holds(*level)).collect();
     judgement.holds = proven.iter().map(Level::to_string).collect();
@@ -57,13 +62,13 @@ pub(super) fn check<'h>(
     Ok(())
 }
 
-/// Expresses an anomaly of the checker in the lines, times and values of the history.
-fn locate(anomaly: &transactions::Anomaly, legend: &Legend<'_>) -> Anomaly {
+/// Expresses an anomaly of the checker in the lines and times of the history.
+fn locate(anomaly: &transactions::Anomaly, history: &History) -> Anomaly {
     Anomaly {
         name: anomaly.name(),
-        line: legend.history.location(anomaly.at).map(|location| location.line),
-        at_ns: legend.history.time(anomaly.at),
-        explanation: legend.decode(&anomaly.explanation),
+        line: history.location(anomaly.at).map(|location| location.line),
+        at_ns: history.time(anomaly.at),
+        explanation: anomaly.explanation.clone(),
     }
 }
 

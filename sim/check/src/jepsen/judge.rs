@@ -297,6 +297,15 @@ impl<'h> Subhistory<'h> {
     }
 }
 
+/// Prefixes a violation with the label of its object.
+fn labelled(mut violation: Violation, label: &str) -> Violation {
+    violation.explanation.insert_str(0, label);
+    if let Some(Details::Linearization(explanation)) = violation.details.as_deref_mut() {
+        explanation.model.insert_str(0, label);
+    }
+    violation
+}
+
 /// Why an object has neither passed nor failed.
 struct Undecided {
     why: String,
@@ -330,13 +339,13 @@ impl<'h> Judge<'h> {
             match verdict {
                 Verdict::Pass => {}
                 Verdict::Fail(violations) => {
-                    judgement.violations.extend(violations.into_iter().map(|violation| self.label(violation, &label)));
+                    judgement.violations.extend(violations.into_iter().map(|violation| labelled(violation, &label)));
                 }
                 Verdict::Unknown(why) | Verdict::Vacuous(why) => {
                     // An object on which nothing has succeeded does not keep the others from passing.
                     let has_success = calls.iter().any(|call| call.ok_at().is_some());
                     if has_success && first_undecided.is_none() {
-                        first_undecided = Some(Undecided { why: label + &self.legend.decode(&why), is_vacuous });
+                        first_undecided = Some(Undecided { why: label + &why, is_vacuous });
                     }
                 }
             }
@@ -359,16 +368,6 @@ impl<'h> Judge<'h> {
             judgement.conclude(Validity::Pass, self.check.guarantee().to_owned());
         }
         Ok(())
-    }
-
-    /// Decodes the values in a violation, and prefixes it with the label of its object.
-    fn label(&self, mut violation: Violation, label: &str) -> Violation {
-        self.legend.decode_violation(&mut violation);
-        violation.explanation.insert_str(0, label);
-        if let Some(Details::Linearization(explanation)) = violation.details.as_deref_mut() {
-            explanation.model.insert_str(0, label);
-        }
-        violation
     }
 
     /// Splits a history into independent objects, and notes in `judgement` how it was split.

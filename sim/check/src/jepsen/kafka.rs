@@ -23,7 +23,8 @@ impl<'h> Object<'_, 'h> {
 
         let final_calls = self.calls.iter().filter(|call| call.is_final());
         let finals: BTreeSet<u64> = final_calls.map(|call| call.pair.invoked).collect();
-        let conclusion = kafka::check_with(&all, &|invoked| finals.contains(&invoked), &|at| self.moment(at));
+        let conclusion =
+            kafka::check_with(&all, &|invoked| finals.contains(&invoked), &|at| self.moment(at), self.values());
         Ok(conclusion.into())
     }
 

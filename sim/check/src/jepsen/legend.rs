@@ -1,14 +1,12 @@
-//! Encodes the values of a history as integers for the checkers, and decodes them again in explanations.
+//! Encodes the values of a history as integers for the checkers, and shows them again in explanations.
 //!
-//! The checkers know only integers. A small integer from 0 stands for itself, and any other value gets a code of ten
-//! digits. A model shows its values through `Debug` and [`describe`](crate::linearizable::Model::describe), which take
-//! no printer, so the codes are replaced in the finished explanation.
+//! The checkers know only integers. A small integer from 0 stands for itself, and any other value gets a larger code.
 
 use std::cell::RefCell;
 
 use super::{History, Value};
 use crate::hash::FixedMap;
-use crate::{Details, Violation};
+use crate::values::{ShowValue, Values};
 
 /// The first code. Codes fit 32 bits, as the owner of a lock must.
 const FIRST_CODE: u32 = 4_000_000_000;
@@ -43,49 +41,22 @@ impl<'h> Legend<'h> {
         T::from(code)
     }
 
-    /// The value for which a word of an explanation stands, if that word is a code.
-    fn value_of(&self, word: &str) -> Option<&'h Value> {
-        let index = word.parse::<u32>().ok()?.checked_sub(FIRST_CODE)?;
-        self.values.borrow().get(index as usize).copied()
+    /// The value for which an integer from [`Legend::code`] stands.
+    pub(super) fn value(&self, code: i128) -> Value {
+        match usize::try_from(code - i128::from(FIRST_CODE)) {
+            Ok(index) => self.values.borrow()[index].clone(),
+            Err(_) => Value::Int(code as i64),
+        }
     }
 
-    /// Replaces each code in a text by its value.
-    pub(super) fn decode(&self, text: &str) -> String {
-        let mut decoded = String::new();
-        let mut rest = text;
-        while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
-            decoded += &rest[..start];
-            let len = rest[start..].bytes().take_while(u8::is_ascii_digit).count();
-            let (number, after) = rest[start..].split_at(len);
-            decoded += &self.value_of(number).map_or_else(|| number.to_owned(), Value::short);
-            rest = after;
-        }
-        decoded + rest
+    /// Shows codes as their values.
+    pub(super) fn values(&self) -> Values<'_> {
+        Values(self)
     }
+}
 
-    /// Decodes all texts of a violation.
-    pub(super) fn decode_violation(&self, violation: &mut Violation) {
-        let mut texts = vec![&mut violation.explanation];
-        match violation.details.as_deref_mut() {
-            Some(Details::Linearization(data)) => {
-                texts.extend([&mut data.part, &mut data.before, &mut data.state]);
-                for step in &mut data.operations {
-                    texts.push(&mut step.input);
-                    texts.extend(
-                        [&mut step.output, &mut step.state, &mut step.why, &mut step.needs].into_iter().flatten(),
-                    );
-                }
-            }
-            Some(Details::Cycle(cycle)) => {
-                for one in &mut cycle.transactions {
-                    texts.push(&mut one.accesses);
-                    texts.extend(&mut one.why);
-                }
-            }
-            Some(Details::Lost(_)) | None => {}
-        }
-        for text in texts {
-            *text = self.decode(text);
-        }
+impl ShowValue for Legend<'_> {
+    fn show(&self, code: i128) -> String {
+        self.value(code).short()
     }
 }

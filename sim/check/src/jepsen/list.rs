@@ -15,7 +15,7 @@ impl<'h> Object<'_, 'h> {
         let unknown_pops = all.iter().filter(|pop| pop.op == ListOp::Pop && pop.outcome == Outcome::Unknown).count();
         self.hidden.borrow_mut().losses += unknown_pops.min(count_missing(all));
 
-        self.search::<List>(all, self.options.budget)
+        self.search::<List>(all, &self.values(), self.options.budget)
     }
 
     pub(super) fn list(&self) -> Result<Operations<List>, BadEvent> {

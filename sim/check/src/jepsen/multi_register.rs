@@ -52,12 +52,14 @@ impl<'h> Object<'_, 'h> {
             if register.iter().all(|one| one.process != INITIAL_PROCESS) {
                 Self::add_initial_operations(&mut register, [(RegisterOp::Write { value: nil }, RegisterRet::Done)]);
             }
-            let Verdict::Fail(found) = self.search::<Register>(&register, self.options.budget) else { return None };
+            let verdict = self.search::<Register>(&register, &self.values(), self.options.budget);
+            let Verdict::Fail(found) = verdict else { return None };
+            let key = self.values().one(key);
             let mut violation = found.into_iter().next()?;
             violation.explanation.insert_str(0, &format!("key {key}, where a read with a write is a cas: "));
             Some(violation)
         });
-        self.search_after::<MultiRegister>(all, violations.collect())
+        self.search_after::<MultiRegister>(all, &self.values(), violations.collect())
     }
 }
 

@@ -8,9 +8,11 @@ use std::cell::RefCell;
 use super::history::{BadEvent, Call, INITIAL_PROCESS, initial_interval};
 use super::legend::Legend;
 use super::{HiddenViolations, Model, Options, Value};
+use crate::linearizable::wording::{OwnWording, Wording};
 use crate::linearizable::{self, Linearizability};
 use crate::meaning::Meaning;
 use crate::models::{Kv, Lock, Register, Store};
+use crate::values::Values;
 use crate::violation::Printer;
 use crate::{Conclusion, Details, Operation, Violation, Violations};
 
@@ -20,7 +22,6 @@ const EXPLANATION_BUDGET: u64 = 200_000;
 /// The verdict on one object.
 pub(super) enum Verdict {
     Pass,
-    /// The texts of the violations still have codes in place of values; see [`Legend::decode_violation`].
     Fail(Violations),
     Unknown(String),
     /// The history has nothing that the model could contradict.
@@ -63,15 +64,15 @@ impl<'h> Object<'_, 'h> {
     pub(super) fn linearizability(&self, model: Model) -> Result<Verdict, BadEvent> {
         let budget = self.options.budget;
         Ok(match model {
-            Model::Register => self.search::<Register>(&self.register()?, budget),
+            Model::Register => self.search::<Register>(&self.register()?, &self.values(), budget),
             Model::MultiRegister => self.linearizable_registers(&self.multi_register()?),
-            Model::Kv => self.search::<Kv>(&self.kv()?, budget),
-            Model::Store => self.search::<Store>(&self.store()?, budget),
+            Model::Kv => self.search::<Kv>(&self.kv()?, &OwnWording, budget),
+            Model::Store => self.search::<Store>(&self.store()?, &OwnWording, budget),
             Model::Counter => self.linearizable_counter(&self.counter()?),
             Model::Set => self.linearizable_set(self.set()?),
             Model::List => self.linearizable_list(&self.list()?),
             Model::Queue => self.linearizable_queue(&self.queue()?),
-            Model::Lock => self.search::<Lock>(&self.lock()?, budget),
+            Model::Lock => self.search::<Lock>(&self.lock()?, &self.values(), budget),
             Model::Log => self.log()?,
             Model::Bank | Model::Kafka | Model::ListAppend | Model::RwRegister => {
                 unreachable!("{model} has a check of its own")
@@ -80,9 +81,14 @@ impl<'h> Object<'_, 'h> {
     }
 
     /// Searches for a linearization.
-    pub(super) fn search<M: linearizable::Model>(&self, operations: &Operations<M>, budget: u64) -> Verdict {
+    pub(super) fn search<M: linearizable::Model>(
+        &self,
+        operations: &Operations<M>,
+        wording: &dyn Wording<M>,
+        budget: u64,
+    ) -> Verdict {
         let printer = Printer { process: &|process| self.legend.history.process(process), time: &|at| self.moment(at) };
-        match linearizable::check_with::<M>(operations, printer, budget) {
+        match linearizable::check_with::<M>(operations, printer, wording, budget) {
             Linearizability::Linearizable { .. } => Verdict::Pass,
             Linearizability::Violation(found) => {
                 let violation = Violation::new(found.explanation).at(found.at);
@@ -98,10 +104,11 @@ impl<'h> Object<'_, 'h> {
     pub(super) fn search_after<M: linearizable::Model>(
         &self,
         operations: &Operations<M>,
+        wording: &dyn Wording<M>,
         found: Violations,
     ) -> Verdict {
         let budget = if found.is_empty() { self.options.budget } else { self.options.budget.min(EXPLANATION_BUDGET) };
-        match self.search::<M>(operations, budget) {
+        match self.search::<M>(operations, wording, budget) {
             explained @ Verdict::Fail(_) => explained,
             verdict => verdict.unless_violated(found),
         }
@@ -120,6 +127,11 @@ impl<'h> Object<'_, 'h> {
     /// The integer that stands for a value in the checkers.
     pub(super) fn code(&self, value: &'h Value) -> i64 {
         self.legend.code(value)
+    }
+
+    /// Shows codes as their values.
+    pub(super) fn values(&self) -> Values<'_> {
+        self.legend.values()
     }
 
     /// The code of a value that is not `nil`.

@@ -32,7 +32,7 @@ impl<'h> Object<'_, 'h> {
         let has_order =
             |call: &&Call<'_>| call.is(Meaning::Drain) && call.output.items().is_some_and(|all| all.len() > 1);
         let unchecked = self.calls.iter().filter(has_order).find(|drain| !self.is_undisturbed(drain));
-        match (self.search::<Queue>(all, self.options.budget), unchecked) {
+        match (self.search::<Queue>(all, &self.values(), self.options.budget), unchecked) {
             (Verdict::Pass, Some(drain)) => Verdict::Unknown(format!(
                 "no violation found, but the drain at {} overlaps other operations, so its order was not checked",
                 self.moment(drain.pair.invoked)
@@ -89,6 +89,7 @@ impl<'h> Object<'_, 'h> {
             if let QueueRet::Value(Some(value)) = ret
                 && balances[value].first.is_none_or(|invoked| invoked > at)
             {
+                let value = self.values().one(*value);
                 let text = format!("queue: {value} is dequeued at {}, but was not enqueued", self.moment(at));
                 violations.add(Violation::about("made-up", text).at(at));
             }
@@ -121,6 +122,7 @@ impl<'h> Object<'_, 'h> {
                 let by = Invocation { process: drain.pair.process, invoked_ns: drain.pair.invoked };
                 let writes = missing.iter().map(|(.., enqueue)| *enqueue).collect();
                 let details = Some(Box::new(Details::Lost(Missed { writes, by })));
+                let value = self.values().one(*value);
                 let since = self.moment(*since);
                 let drain = self.moment(at);
                 let text = format!(

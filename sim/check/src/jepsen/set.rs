@@ -54,25 +54,13 @@ impl<'h> Object<'_, 'h> {
             let Outcome::Ok { at, ret: SetRet::Values(distinct) } = &operation.outcome else { continue };
             let elements = call.output.elements().unwrap_or_default();
             if elements.len() > distinct.len()
-                && let Some(element) = self.first_repeated(elements)
+                && let Some(element) = first_repeated(elements)
             {
-                let text = format!("set: the read at {} contains {element} twice", self.moment(*at));
+                let text = format!("set: the read at {} contains {} twice", self.moment(*at), element.short());
                 violations.add(Violation::new(text).at(*at));
             }
         }
         violations
-    }
-
-    fn first_repeated(&self, elements: &'h [Value]) -> Option<i64> {
-        let mut seen = BTreeSet::new();
-        for element in elements {
-            let code = self.code(element);
-            let is_new = seen.insert(code);
-            if !is_new {
-                return Some(code);
-            }
-        }
-        None
     }
 
     /// Checks linearizability.
@@ -85,7 +73,7 @@ impl<'h> Object<'_, 'h> {
             return Verdict::Vacuous(NEVER_READ.to_owned());
         }
         if !only_grows(&all) {
-            return self.search::<Set>(&all, self.options.budget);
+            return self.search::<Set>(&all, &self.values(), self.options.budget);
         }
 
         match linearize(&all) {
@@ -100,9 +88,9 @@ impl<'h> Object<'_, 'h> {
         keep_only(&mut all, witnesses);
         let has_omissions = set_additions(&all).len() < element_count;
 
-        match self.search::<Set>(&all, self.options.budget) {
+        match self.search::<Set>(&all, &self.values(), self.options.budget) {
             Verdict::Fail(violations) if has_omissions => {
-                let note = format!("\nelements other than {witnesses:?} are not shown");
+                let note = format!("\nelements other than {} are not shown", self.values().set(witnesses));
                 let annotate = |found: Violation| Violation { explanation: found.explanation + &note, ..found };
                 Verdict::Fail(violations.into_iter().map(annotate).collect())
             }
@@ -124,7 +112,7 @@ impl<'h> Object<'_, 'h> {
 
         let finals = self.final_reads();
         let mut violations = self.repetitions(&all);
-        violations.extend(eventual::check_set(&all, &finals, &|at| self.moment(at)));
+        violations.extend(eventual::check_set(&all, &finals, &|at| self.moment(at), self.values()));
         let verdict = if finals.is_empty() { Verdict::Unknown(NO_FINAL_READ.to_owned()) } else { Verdict::Pass };
         Ok(verdict.unless_violated(violations))
     }
@@ -141,6 +129,11 @@ impl<'h> Object<'_, 'h> {
         let late = reads().filter(|call| last_addition.is_none_or(|added| added < call.pair.invoked));
         Vec::from_iter(late.filter_map(Call::ok_at).next_back())
     }
+}
+
+fn first_repeated(elements: &[Value]) -> Option<&Value> {
+    let mut seen = BTreeSet::new();
+    elements.iter().find(|element| !seen.insert(*element))
 }
 
 fn is_unread(all: &Operations) -> bool {

@@ -11,6 +11,7 @@ use crate::Outcome;
 use crate::hash::FixedMap;
 use crate::meaning::Meaning;
 use crate::transactions::{Access, Status, Transaction};
+use crate::values::Values;
 
 /// Parses each call as a transaction. A read of the `initial` value counts as a read of an unwritten register.
 pub(super) fn parse_transactions<'h>(
@@ -19,17 +20,23 @@ pub(super) fn parse_transactions<'h>(
     initial: Option<&Value>,
     legend: &Legend<'h>,
 ) -> Result<Vec<Transaction>, BadEvent> {
-    let has_scans = calls.iter().any(has_scan);
+    let keys = key_legend(calls, legend);
+    let has_scans = keys.is_none();
     let mut writes = Writes::default();
     let mut transactions = Vec::new();
     for call in calls {
         let model = call.model().unwrap_or(model);
         let reader = Reader { model, initial, legend, has_scans, has_results: call.ok_at().is_some() };
         let transaction = reader.transaction(call).map_err(|why| call.bad_output(why))?;
-        add_writes(&mut writes, &transaction, legend).map_err(|why| call.bad_output(why))?;
+        add_writes(&mut writes, &transaction, keys, legend).map_err(|why| call.bad_output(why))?;
         transactions.push(transaction);
     }
     Ok(transactions)
+}
+
+/// The legend of the keys. With scans there is none, since the keys must keep their order and so stand for themselves.
+pub(super) fn key_legend<'a, 'h>(calls: &[Call<'_>], legend: &'a Legend<'h>) -> Option<&'a Legend<'h>> {
+    (!calls.iter().any(has_scan)).then_some(legend)
 }
 
 fn has_scan(call: &Call<'_>) -> bool {
@@ -41,7 +48,12 @@ fn has_scan(call: &Call<'_>) -> bool {
 type Writes = FixedMap<(u64, u64), u64>;
 
 /// Adds the writes of a transaction. A read identifies its writer by the value, so a repeated value is an error.
-fn add_writes(writes: &mut Writes, transaction: &Transaction, legend: &Legend<'_>) -> Result<(), String> {
+fn add_writes(
+    writes: &mut Writes,
+    transaction: &Transaction,
+    keys: Option<&Legend<'_>>,
+    legend: &Legend<'_>,
+) -> Result<(), String> {
     let position = match transaction.status {
         Status::Committed { at } => at,
         Status::Unknown => transaction.invoked,
@@ -51,7 +63,8 @@ fn add_writes(writes: &mut Writes, transaction: &Transaction, legend: &Legend<'_
         let (Access::Append { key, value } | Access::Write { key, value }) = *access else { continue };
         let Some(first) = writes.insert((key, value), position) else { continue };
 
-        let write = legend.decode(&format!("{value} to key {key}"));
+        let write =
+            format!("{} to key {}", legend.values().one(value), keys.map_or(Values::DECIMAL, Legend::values).one(key));
         let first = legend.history.place(first);
         return Err(format!("a second write of {write}, after the one at {first}; each write needs a new value"));
     }

@@ -43,6 +43,7 @@ mod space;
 mod states;
 mod timeline;
 mod typed;
+pub(crate) mod wording;
 
 pub use crate::history::{Operation, Outcome};
 pub use crate::violation::{Explanation, Step};
@@ -58,6 +59,7 @@ use crate::violation::{Printer, seconds};
 use partition::Part;
 use search::Conclusion;
 use typed::{DynHistory, Pruning, Typed};
+use wording::{OwnWording, Wording};
 
 /// A sequential specification, which defines the effect and the result of each operation in the absence of concurrency.
 ///
@@ -236,15 +238,16 @@ pub fn check_named<M: Model>(
     client: &dyn Fn(u32) -> String,
     budget: u64,
 ) -> Linearizability {
-    check_with::<M>(history, Printer { process: client, time: &seconds }, budget)
+    check_with::<M>(history, Printer { process: client, time: &seconds }, &OwnWording, budget)
 }
 
 pub(crate) fn check_with<M: Model>(
     history: &[Operation<M::Op, M::Ret>],
     printer: Printer<'_>,
+    wording: &dyn Wording<M>,
     budget: u64,
 ) -> Linearizability {
-    check_dyn(&mut Typed::<M>::new(history), printer, budget)
+    check_dyn(&mut Typed::<M>::new(history).with_wording(wording), printer, budget)
 }
 
 fn check_dyn(history: &mut dyn DynHistory, printer: Printer<'_>, budget: u64) -> Linearizability {

@@ -3,6 +3,7 @@
 //! A simulated program computes in no time, so a completion and the next invocation often have the same time. That
 //! would make the two operations concurrent, and hide a stale read.
 
+use super::wording::OwnWording;
 use super::{Linearizability, Model, Operation, Violation, check_with};
 use crate::violation::{Printer, seconds};
 
@@ -15,7 +16,7 @@ pub fn check_by_position<M: Model>(
     budget: u64,
 ) -> Linearizability {
     let printer = Printer { process: client, time: &|position| seconds(time_of(position)) };
-    let mut verdict = check_with::<M>(history, printer, budget);
+    let mut verdict = check_with::<M>(history, printer, &OwnWording, budget);
     if let Linearizability::Violation(violation) = &mut verdict {
         replace_positions(violation, time_of);
     }

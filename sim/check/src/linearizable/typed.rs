@@ -8,6 +8,7 @@ use std::cmp::Ordering;
 use super::object::{Call, Plain, Task};
 use super::partition::Entry;
 use super::search::Conclusion;
+use super::wording::{OwnWording, Wording};
 use super::{Keys, Model, Operation, Outcome};
 
 /// The number of a key. Equal keys may have different numbers.
@@ -71,7 +72,7 @@ pub(super) trait Execution {
     /// Whether these operations would be legal now, one after another.
     fn allows(&self, entries: &[&Entry]) -> bool;
 
-    /// The current state, as `Debug` shows it.
+    /// The current state in words.
     fn state(&self) -> String;
 }
 
@@ -81,6 +82,7 @@ pub(super) struct Typed<'a, M: Model> {
     keys: Vec<Option<Keys<KeyId>>>,
     by_id: Vec<M::Key>,
     projections: Vec<(M::Op, M::Ret)>,
+    wording: &'a dyn Wording<M>,
 }
 
 impl<'a, M: Model> Typed<'a, M> {
@@ -102,7 +104,11 @@ impl<'a, M: Model> Typed<'a, M> {
                 }),
             });
         }
-        Typed { operations, keys, by_id, projections: Vec::new() }
+        Typed { operations, keys, by_id, projections: Vec::new(), wording: &OwnWording }
+    }
+
+    pub(super) fn with_wording(self, wording: &'a dyn Wording<M>) -> Self {
+        Typed { wording, ..self }
     }
 
     /// The operation of an entry, with its result if the entry has completed.
@@ -129,7 +135,7 @@ impl<M: Model> DynHistory for Typed<'_, M> {
     }
 
     fn key_name(&self, key: KeyId) -> String {
-        self.by_id[key].to_string()
+        self.wording.key(&self.by_id[key])
     }
 
     fn timing(&self, index: usize) -> Operation<(), ()> {
@@ -144,12 +150,12 @@ impl<M: Model> DynHistory for Typed<'_, M> {
 
     fn describe(&self, index: usize, has_result: bool) -> String {
         let Operation { op, outcome, .. } = &self.operations[index];
-        M::describe(op, if has_result { outcome.ret() } else { None })
+        self.wording.operation(op, if has_result { outcome.ret() } else { None })
     }
 
     fn precondition(&self, entry: &Entry) -> Option<String> {
         let Call { op, ret, .. } = self.call(entry);
-        (M::HINTS.precondition)(op, ret?)
+        self.wording.precondition(op, ret?)
     }
 
     fn is_read_only(&self, entry: &Entry) -> bool {
@@ -206,6 +212,6 @@ impl<M: Model> Execution for TypedExecution<'_, M> {
     }
 
     fn state(&self) -> String {
-        format!("{:?}", self.state)
+        self.history.wording.state(&self.state)
     }
 }

@@ -5,7 +5,9 @@ use std::fmt::{self, Debug, Formatter};
 use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
+use crate::linearizable::wording::Wording;
 use crate::linearizable::{Hints, Keys, Model};
+use crate::values::Values;
 
 /// A non-reentrant lock with one owner at a time, initially free.
 ///
@@ -48,10 +50,7 @@ pub struct LockState(Option<u32>);
 
 impl Debug for LockState {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            Some(owner) => write!(f, "held by {owner}"),
-            None => f.write_str("free"),
-        }
+        f.write_str(&Wording::<Lock>::state(&Values::DECIMAL, self))
     }
 }
 
@@ -88,15 +87,7 @@ impl Model for Lock {
     }
 
     fn describe(op: &LockOp, ret: Option<&LockRet>) -> String {
-        let call = match op {
-            LockOp::Acquire { owner } => format!("acquire({owner})"),
-            LockOp::TryAcquire { owner } => format!("try_acquire({owner})"),
-            LockOp::Release { owner } => format!("release({owner})"),
-        };
-        match ret {
-            None | Some(LockRet::Done) => call,
-            Some(LockRet::Succeeded(was)) => format!("{call} -> {was}"),
-        }
+        Wording::<Lock>::operation(&Values::DECIMAL, op, ret)
     }
 
     /// A failed operation leaves the lock unchanged.
@@ -106,11 +97,36 @@ impl Model for Lock {
 }
 
 fn precondition(op: &LockOp, ret: &LockRet) -> Option<String> {
-    let state = match (op, *ret != LockRet::Succeeded(false)) {
-        (LockOp::Acquire { .. } | LockOp::TryAcquire { .. }, true) => "free".to_owned(),
-        (LockOp::Acquire { .. } | LockOp::TryAcquire { .. }, false) => "held".to_owned(),
-        (LockOp::Release { owner }, true) => format!("held by {owner}"),
-        (LockOp::Release { owner }, false) => format!("free, or held by an owner other than {owner}"),
-    };
-    Some(format!("the lock would have to be {state}"))
+    Wording::<Lock>::precondition(&Values::DECIMAL, op, ret)
+}
+
+impl Wording<Lock> for Values<'_> {
+    fn operation(&self, op: &LockOp, ret: Option<&LockRet>) -> String {
+        let call = match *op {
+            LockOp::Acquire { owner } => format!("acquire({})", self.one(owner)),
+            LockOp::TryAcquire { owner } => format!("try_acquire({})", self.one(owner)),
+            LockOp::Release { owner } => format!("release({})", self.one(owner)),
+        };
+        match ret {
+            None | Some(LockRet::Done) => call,
+            Some(LockRet::Succeeded(was)) => format!("{call} -> {was}"),
+        }
+    }
+
+    fn precondition(&self, op: &LockOp, ret: &LockRet) -> Option<String> {
+        let state = match (op, *ret != LockRet::Succeeded(false)) {
+            (LockOp::Acquire { .. } | LockOp::TryAcquire { .. }, true) => "free".to_owned(),
+            (LockOp::Acquire { .. } | LockOp::TryAcquire { .. }, false) => "held".to_owned(),
+            (LockOp::Release { owner }, true) => format!("held by {}", self.one(*owner)),
+            (LockOp::Release { owner }, false) => format!("free, or held by an owner other than {}", self.one(*owner)),
+        };
+        Some(format!("the lock would have to be {state}"))
+    }
+
+    fn state(&self, state: &LockState) -> String {
+        match state.0 {
+            Some(owner) => format!("held by {}", self.one(owner)),
+            None => "free".to_owned(),
+        }
+    }
 }

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
+use crate::linearizable::wording::Wording;
 use crate::linearizable::{Hints, Keys, Lookahead, Model};
+use crate::values::Values;
 
 /// A group of integer registers that are initially empty, like Knossos's `multi-register`. An operation is an atomic
 /// sequence of reads and writes. Its result has one entry for each of them: the value that a read found, or `None` for
@@ -79,19 +81,33 @@ impl Model for MultiRegister {
     }
 
     fn describe(op: &Vec<MicroOp>, ret: Option<&Found>) -> String {
-        let shown = |value: Option<i64>| value.map_or("nil".to_owned(), |value| value.to_string());
-        let step = |step: &MicroOp| match *step {
-            MicroOp::Read { key } => format!("read({key})"),
-            MicroOp::Write { key, value } => format!("write({key}, {})", shown(value)),
-        };
-        let call = op.iter().map(step).collect::<Vec<_>>().join(" ");
-        let reads = op.iter().zip(ret.into_iter().flatten()).filter(|(step, _)| matches!(step, MicroOp::Read { .. }));
-        let found: Vec<String> = reads.map(|(_, found)| shown(*found)).collect();
-        if found.is_empty() { call } else { format!("{call} -> {}", found.join(", ")) }
+        Wording::<MultiRegister>::operation(&Values::DECIMAL, op, ret)
     }
 
     fn is_read_only(op: &Vec<MicroOp>, _: Option<&Found>) -> bool {
         op.iter().all(|step| matches!(step, MicroOp::Read { .. }))
+    }
+}
+
+impl Wording<MultiRegister> for Values<'_> {
+    fn operation(&self, op: &Vec<MicroOp>, ret: Option<&Found>) -> String {
+        let step = |step: &MicroOp| match *step {
+            MicroOp::Read { key } => format!("read({})", self.one(key)),
+            MicroOp::Write { key, value } => format!("write({}, {})", self.one(key), self.optional(value)),
+        };
+        let call = op.iter().map(step).collect::<Vec<_>>().join(" ");
+        let reads = op.iter().zip(ret.into_iter().flatten()).filter(|(step, _)| matches!(step, MicroOp::Read { .. }));
+        let found: Vec<String> = reads.map(|(_, found)| self.optional(*found)).collect();
+        if found.is_empty() { call } else { format!("{call} -> {}", found.join(", ")) }
+    }
+
+    fn precondition(&self, _: &Vec<MicroOp>, _: &Found) -> Option<String> {
+        None
+    }
+
+    fn state(&self, state: &BTreeMap<i64, i64>) -> String {
+        let entries = state.iter().map(|(key, value)| format!("{}: {}", self.one(*key), self.one(*value)));
+        format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
     }
 }
 

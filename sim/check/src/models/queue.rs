@@ -8,8 +8,10 @@ use super::wrong_type;
 use crate::linearizable::memo::BitSet;
 use crate::linearizable::object::{Call, Object, Plain, Task};
 use crate::linearizable::search::Conclusion;
+use crate::linearizable::wording::Wording;
 use crate::linearizable::{Hints, Keys, Model};
 use crate::sort;
+use crate::values::Values;
 
 /// A first-in-first-out queue of integers, initially empty.
 ///
@@ -69,15 +71,7 @@ impl Model for Queue {
     }
 
     fn describe(op: &QueueOp, ret: Option<&QueueRet>) -> String {
-        let call = match op {
-            QueueOp::Enqueue { value } => format!("enqueue({value})"),
-            QueueOp::Dequeue => "dequeue()".to_owned(),
-        };
-        match ret {
-            None | Some(QueueRet::Done) => call,
-            Some(QueueRet::Value(Some(value))) => format!("{call} -> {value}"),
-            Some(QueueRet::Value(None)) => format!("{call} -> empty"),
-        }
+        Wording::<Queue>::operation(&Values::DECIMAL, op, ret)
     }
 
     fn is_read_only(_: &QueueOp, ret: Option<&QueueRet>) -> bool {
@@ -89,11 +83,33 @@ fn search(task: &Task<'_, Queue>) -> (u64, Conclusion) {
     task.search(&QueueObject::new(task.calls))
 }
 
-fn precondition(_: &QueueOp, ret: &QueueRet) -> Option<String> {
-    match ret {
-        QueueRet::Done => None,
-        QueueRet::Value(Some(value)) => Some(format!("{value} would have to be first in the queue")),
-        QueueRet::Value(None) => Some("the queue would have to be empty".to_owned()),
+fn precondition(op: &QueueOp, ret: &QueueRet) -> Option<String> {
+    Wording::<Queue>::precondition(&Values::DECIMAL, op, ret)
+}
+
+impl Wording<Queue> for Values<'_> {
+    fn operation(&self, op: &QueueOp, ret: Option<&QueueRet>) -> String {
+        let call = match *op {
+            QueueOp::Enqueue { value } => format!("enqueue({})", self.one(value)),
+            QueueOp::Dequeue => "dequeue()".to_owned(),
+        };
+        match ret {
+            None | Some(QueueRet::Done) => call,
+            Some(QueueRet::Value(Some(value))) => format!("{call} -> {}", self.one(*value)),
+            Some(QueueRet::Value(None)) => format!("{call} -> empty"),
+        }
+    }
+
+    fn precondition(&self, _: &QueueOp, ret: &QueueRet) -> Option<String> {
+        match ret {
+            QueueRet::Done => None,
+            QueueRet::Value(Some(value)) => Some(format!("{} would have to be first in the queue", self.one(*value))),
+            QueueRet::Value(None) => Some("the queue would have to be empty".to_owned()),
+        }
+    }
+
+    fn state(&self, state: &VecDeque<i64>) -> String {
+        self.list(state)
     }
 }
 

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
+use crate::linearizable::wording::Wording;
 use crate::linearizable::{Hints, Keys, Lookahead, Model};
+use crate::values::Values;
 
 /// A set of integers, initially empty.
 ///
@@ -96,19 +98,7 @@ impl Model for Set {
     }
 
     fn describe(op: &SetOp, ret: Option<&SetRet>) -> String {
-        let call = match op {
-            SetOp::Add { value } => format!("add({value})"),
-            SetOp::Remove { value } => format!("remove({value})"),
-            SetOp::Contains { value } => format!("contains({value})"),
-            SetOp::Read => "read()".to_owned(),
-        };
-        match ret {
-            None | Some(SetRet::Done) => call,
-            // By convention, `add` returns whether the value was new.
-            Some(SetRet::WasPresent(was)) if matches!(op, SetOp::Add { .. }) => format!("{call} -> {}", !was),
-            Some(SetRet::WasPresent(was)) => format!("{call} -> {was}"),
-            Some(SetRet::Values(values)) => format!("{call} -> {values:?}"),
-        }
+        Wording::<Set>::operation(&Values::DECIMAL, op, ret)
     }
 
     fn is_read_only(op: &SetOp, ret: Option<&SetRet>) -> bool {
@@ -169,11 +159,41 @@ impl Lookahead for Set {
 }
 
 fn precondition(op: &SetOp, ret: &SetRet) -> Option<String> {
-    match (op.value(), ret) {
-        (Some(value), SetRet::WasPresent(true)) => Some(format!("{value} would have to be in the set")),
-        (Some(value), SetRet::WasPresent(false)) => Some(format!("{value} would have to be absent from the set")),
-        (None, SetRet::Values(values)) => Some(format!("the set would have to be {values:?}")),
-        _ => None,
+    Wording::<Set>::precondition(&Values::DECIMAL, op, ret)
+}
+
+impl Wording<Set> for Values<'_> {
+    fn operation(&self, op: &SetOp, ret: Option<&SetRet>) -> String {
+        let call = match *op {
+            SetOp::Add { value } => format!("add({})", self.one(value)),
+            SetOp::Remove { value } => format!("remove({})", self.one(value)),
+            SetOp::Contains { value } => format!("contains({})", self.one(value)),
+            SetOp::Read => "read()".to_owned(),
+        };
+        match ret {
+            None | Some(SetRet::Done) => call,
+            // By convention, `add` returns whether the value was new.
+            Some(SetRet::WasPresent(was)) if matches!(op, SetOp::Add { .. }) => format!("{call} -> {}", !was),
+            Some(SetRet::WasPresent(was)) => format!("{call} -> {was}"),
+            Some(SetRet::Values(values)) => format!("{call} -> {}", self.set(values)),
+        }
+    }
+
+    fn precondition(&self, op: &SetOp, ret: &SetRet) -> Option<String> {
+        match (op.value().map(|value| self.one(value)), ret) {
+            (Some(value), SetRet::WasPresent(true)) => Some(format!("{value} would have to be in the set")),
+            (Some(value), SetRet::WasPresent(false)) => Some(format!("{value} would have to be absent from the set")),
+            (None, SetRet::Values(values)) => Some(format!("the set would have to be {}", self.set(values))),
+            _ => None,
+        }
+    }
+
+    fn state(&self, state: &BTreeSet<i64>) -> String {
+        self.set(state)
+    }
+
+    fn key(&self, element: &i64) -> String {
+        self.one(*element)
     }
 }
 

@@ -3,7 +3,7 @@
 //! The checks produce a [`Found`], which refers to transactions by their numbers. [`Found::explain`] turns it into the
 //! public [`Anomaly`]. Most names are those of Adya's thesis, "Weak Consistency" (1999), and of Elle.
 
-use super::explain::Explainer;
+use super::explain::{Explainer, Notation};
 use super::graph::{Kind, Node};
 use super::index::Index;
 use super::level::{Isolation, Level, Order};
@@ -195,10 +195,10 @@ impl Found {
         }
     }
 
-    pub(super) fn explain(self, index: &Index, printer: Printer<'_>) -> Anomaly {
+    pub(super) fn explain(self, index: &Index, printer: Printer<'_>, notation: Notation<'_>) -> Anomaly {
         let commits = self.steps.iter().filter_map(|step| index.transaction(step.node).status.committed_at());
         let at = commits.max().unwrap_or_default();
-        let explainer = Explainer { index, anomaly: &self, printer };
+        let explainer = Explainer { index, anomaly: &self, printer, notation };
         let explanation = explainer.explanation();
         let cycle = explainer.cycle();
         let transactions = self.steps.iter().map(|step| step.node as usize).collect();

@@ -8,6 +8,7 @@ use super::anomaly::{Found, Inferred, Phenomenon, Step};
 use super::graph::{Kind, Node};
 use super::index::Index;
 use super::{Access, Key, Status, Value, missed};
+use crate::values::Values;
 use crate::violation::{Cycle, Involved, Printer};
 
 /// The most transactions of a cycle that are shown.
@@ -22,6 +23,45 @@ pub(super) struct Explainer<'a> {
     pub index: &'a Index<'a>,
     pub anomaly: &'a Found,
     pub printer: Printer<'a>,
+    pub notation: Notation<'a>,
+}
+
+/// How an explanation shows keys and values.
+#[derive(Clone, Copy)]
+pub(crate) struct Notation<'a> {
+    pub keys: Values<'a>,
+    pub values: Values<'a>,
+}
+
+impl Notation<'_> {
+    pub(crate) const DECIMAL: Notation<'static> = Notation { keys: Values::DECIMAL, values: Values::DECIMAL };
+
+    /// For example `read 3: [1, 2]`.
+    pub(super) fn access(self, access: &Access) -> String {
+        let Notation { keys, values } = self;
+        match *access {
+            Access::Append { key, value } => format!("append {} to {}", values.one(value), keys.one(key)),
+            Access::Write { key, value } => format!("write {} to {}", values.one(value), keys.one(key)),
+            Access::List { key, found: Some(ref found) } => format!("read {}: {}", keys.one(key), values.list(found)),
+            Access::Read { key, found: Some(version) } => format!("read {}: {}", keys.one(key), self.version(version)),
+            Access::List { key, found: None } | Access::Read { key, found: None } => format!("read {}", keys.one(key)),
+            Access::Scan { from, to, ref found } => {
+                let range = format!("read {}..{}", keys.one(from), keys.one(to));
+                let Some(found) = found else { return range };
+                let pairs = found.iter().map(|(key, list)| format!("{}: {}", keys.one(*key), values.list(list)));
+                format!("{range}: {{{}}}", pairs.collect::<Vec<_>>().join(", "))
+            }
+        }
+    }
+
+    fn version(self, version: Version) -> String {
+        version.map_or_else(|| "no value".to_owned(), |value| self.values.one(value))
+    }
+
+    /// For example `7 of key 3`.
+    fn value_of_key(self, key: Key, value: Value) -> String {
+        format!("{} of key {}", self.values.one(value), self.keys.one(key))
+    }
 }
 
 /// Two consecutive transactions of a cycle, with their names in the explanation.
@@ -53,7 +93,9 @@ impl Explainer<'_> {
         let mut text = self.describe_anomaly();
         let Some(inferred) = self.anomaly.inferred.as_deref() else { return text };
 
-        let Inferred { key, values: [earlier, later], otherwise, is_direct, .. } = inferred;
+        let Inferred { key, values, otherwise, is_direct, .. } = inferred;
+        let key = self.notation.keys.one(*key);
+        let [earlier, later] = values.map(|value| self.notation.values.one(value));
         let alternative = Explainer { anomaly: otherwise, ..*self }.describe_anomaly();
         text += &format!("\nThis assumes that {earlier} was written to key {key} before {later}.");
         text += &format!(" The other order gives {alternative}");
@@ -110,8 +152,8 @@ impl Explainer<'_> {
 
     /// For example `read 3: [1, 2], append 4 to 7`.
     fn describe_accesses(&self, node: Node) -> String {
-        let accesses: Vec<String> = self.index.transaction(node).accesses.iter().map(Access::to_string).collect();
-        let mut accesses = accesses.join(", ");
+        let accesses = self.index.transaction(node).accesses.iter().map(|access| self.notation.access(access));
+        let mut accesses = accesses.collect::<Vec<_>>().join(", ");
         if let Some((cut, _)) = accesses.char_indices().nth(CHARS_SHOWN) {
             // Do not cut within a number, since the rest would look like another number.
             accesses.truncate(accesses[..cut].trim_end_matches(|c: char| c.is_ascii_digit()).len());
@@ -138,8 +180,8 @@ impl Explainer<'_> {
 
     /// Describes an anomaly without a cycle.
     fn describe_without_cycle(&self) -> String {
-        let key = self.anomaly.key;
-        let value = self.anomaly.value;
+        let key = self.notation.keys.one(self.anomaly.key);
+        let value = self.notation.values.one(self.anomaly.value);
         match self.anomaly.phenomenon {
             Phenomenon::Duplicate => format!("the value {value} of key {key} appears twice"),
             Phenomenon::Unwritten => format!("T1 read {value} of key {key}, which nobody wrote"),
@@ -227,7 +269,8 @@ impl Explainer<'_> {
             if let Some(value) = version
                 && self.values_written(*first, key).any(|written| written == value)
             {
-                let text = format!("{second_name} read {value} of key {key}, which {first_name} wrote");
+                let write = self.notation.value_of_key(key, value);
+                let text = format!("{second_name} read {write}, which {first_name} wrote");
                 return Some(Conflict { key, value, text });
             }
         }
@@ -250,7 +293,11 @@ impl Explainer<'_> {
         for read in self.index.lists(access) {
             let key = self.index.key(read.key);
             if let Some(value) = self.values_written(*second, key).find(|value| !read.list.contains(value)) {
-                let text = format!("{first_name} read key {key} without {value}, which {second_name} appended");
+                let text = format!(
+                    "{first_name} read key {} without {}, which {second_name} appended",
+                    self.notation.keys.one(key),
+                    self.notation.values.one(value)
+                );
                 return Some(Conflict { key, value, text });
             }
         }
@@ -265,11 +312,12 @@ impl Explainer<'_> {
 
         let Dependency { second, first_name, second_name, .. } = dependency;
         let new = self.values_written(*second, key).find(|value| Some(*value) != version)?;
-        let old = match version {
-            Some(value) => value.to_string(),
-            None => "no value".to_owned(),
-        };
-        let text = format!("{first_name} read {old} of key {key}, which {second_name} overwrote with {new}");
+        let text = format!(
+            "{first_name} read {} of key {}, which {second_name} overwrote with {}",
+            self.notation.version(version),
+            self.notation.keys.one(key),
+            self.notation.values.one(new)
+        );
         Some(Conflict { key, value: new, text })
     }
 
@@ -294,7 +342,8 @@ impl Explainer<'_> {
                 None => self.follows_write_of(*first, key, value),
             };
             if follows {
-                let text = format!("{second_name}'s write {value} of key {key} follows {first_name}'s");
+                let write = self.notation.value_of_key(key, value);
+                let text = format!("{second_name}'s write {write} follows {first_name}'s");
                 return Some(Conflict { key, value, text });
             }
         }

@@ -74,6 +74,7 @@ use std::fmt::{self, Debug, Display};
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::explain::Notation;
 use crate::violation::{Printer, seconds};
 use crate::{Details, Violation, Violations};
 
@@ -171,19 +172,7 @@ impl Debug for Access {
 
 impl Display for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Access::Append { key, value } => write!(f, "append {value} to {key}"),
-            Access::Write { key, value } => write!(f, "write {value} to {key}"),
-            Access::List { key, found: Some(found) } => write!(f, "read {key}: {found:?}"),
-            Access::Read { key, found: Some(Some(value)) } => write!(f, "read {key}: {value}"),
-            Access::Read { key, found: Some(None) } => write!(f, "read {key}: no value"),
-            Access::List { key, found: None } | Access::Read { key, found: None } => write!(f, "read {key}"),
-            Access::Scan { from, to, found: None } => write!(f, "read {from}..{to}"),
-            Access::Scan { from, to, found: Some(found) } => {
-                let pairs: Vec<String> = found.iter().map(|(key, list)| format!("{key}: {list:?}")).collect();
-                write!(f, "read {from}..{to}: {{{}}}", pairs.join(", "))
-            }
-        }
+        f.write_str(&Notation::DECIMAL.access(self))
     }
 }
 
@@ -266,11 +255,18 @@ impl Report {
     /// The [worst](Report::worst) anomaly comes first, so no violation has an earlier time than it. A milder cycle
     /// is reported beside a more severe one only if none of its transactions is on a severe cycle.
     pub fn violations(&self, level: Level, name: &str) -> Violations {
-        self.violations_where(&|anomaly| anomaly.is_forbidden_by(level), name)
+        let mention = |violation: Violation, key: Key, value: Value| violation.with("key", &key).with("value", &value);
+        self.violations_where(&|anomaly| anomaly.is_forbidden_by(level), name, &mention)
     }
 
     /// As [`Report::violations`], for a level that is defined by the anomalies which it forbids.
-    pub(crate) fn violations_where(&self, is_forbidden: &dyn Fn(&Anomaly) -> bool, name: &str) -> Violations {
+    /// `mention` adds a key and a value that a violation is about.
+    pub(crate) fn violations_where(
+        &self,
+        is_forbidden: &dyn Fn(&Anomaly) -> bool,
+        name: &str,
+        mention: &dyn Fn(Violation, Key, Value) -> Violation,
+    ) -> Violations {
         let forbidden = || self.anomalies.iter().filter(|anomaly| is_forbidden(anomaly));
         let first = forbidden().next().map_or(0, |worst| worst.at);
         let violation = |anomaly: &Anomaly| {
@@ -278,7 +274,7 @@ impl Report {
             let details = Some(Box::new(Details::Cycle(anomaly.cycle.clone())));
             let mut violation = Violation::about(anomaly.name(), text).at(anomaly.at.max(first));
             for (key, value) in anomaly.writes.iter().take(MAX_NAMED_WRITES) {
-                violation = violation.with("key", key).with("value", value);
+                violation = mention(violation, *key, *value);
             }
             Violation { details, ..violation }
         };
@@ -298,10 +294,10 @@ pub fn check(history: &[Transaction], budget: u64) -> Report {
 
 /// Like [`check`], but takes a function that provides the name of each process for explanations.
 pub fn check_named(history: &[Transaction], name: &dyn Fn(u32) -> String, budget: u64) -> Report {
-    check_with(history, Printer { process: name, time: &seconds }, budget)
+    check_with(history, Printer { process: name, time: &seconds }, Notation::DECIMAL, budget)
 }
 
-pub(crate) fn check_with(history: &[Transaction], printer: Printer<'_>, budget: u64) -> Report {
+pub(crate) fn check_with(history: &[Transaction], printer: Printer<'_>, notation: Notation<'_>, budget: u64) -> Report {
     let history = with_committed_results(history);
     let index = index::Index::new(&history);
     if index.ambiguous.is_some() || index.committed().next().is_none() {
@@ -316,7 +312,7 @@ pub(crate) fn check_with(history: &[Transaction], printer: Printer<'_>, budget: 
     crate::sort::by_key(&mut found, anomaly::Found::rank);
     found.extend(index.premature_read());
     Report {
-        anomalies: found.into_iter().map(|found| found.explain(&index, printer)).collect(),
+        anomalies: found.into_iter().map(|found| found.explain(&index, printer, notation)).collect(),
         ambiguous: None,
         witnessed,
     }

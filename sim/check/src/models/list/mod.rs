@@ -11,7 +11,9 @@ use super::wrong_type;
 use crate::linearizable::hints::apply_by_step;
 use crate::linearizable::object::{Call, Task, WithLookahead};
 use crate::linearizable::search::{Conclusion, Findings};
+use crate::linearizable::wording::Wording;
 use crate::linearizable::{Hints, Keys, Lookahead, Model};
+use crate::values::Values;
 use growing::GrowingList;
 use unique::UniqueList;
 
@@ -89,18 +91,7 @@ impl Model for List {
     }
 
     fn describe(op: &ListOp, ret: Option<&ListRet>) -> String {
-        let call = match op {
-            ListOp::Read => "read()".to_owned(),
-            ListOp::Append { value } => format!("append({value})"),
-            ListOp::Insert { at, value } => format!("insert({at}, {value})"),
-            ListOp::Pop => "pop()".to_owned(),
-        };
-        match ret {
-            None | Some(ListRet::Done) => call,
-            Some(ListRet::Values(values)) => format!("{call} -> {values:?}"),
-            Some(ListRet::Popped(Some(value))) => format!("{call} -> {value}"),
-            Some(ListRet::Popped(None)) => format!("{call} -> empty"),
-        }
+        Wording::<List>::operation(&Values::DECIMAL, op, ret)
     }
 
     fn is_read_only(op: &ListOp, ret: Option<&ListRet>) -> bool {
@@ -159,12 +150,37 @@ fn returned_values<'a>(call: &Call<'a, List>) -> &'a [i64] {
     }
 }
 
-fn precondition(_: &ListOp, ret: &ListRet) -> Option<String> {
-    match ret {
-        ListRet::Values(values) => Some(format!("the list would have to be {values:?}")),
-        ListRet::Popped(Some(value)) => Some(format!("{value} would have to be last in the list")),
-        ListRet::Popped(None) => Some("the list would have to be empty".to_owned()),
-        ListRet::Done => None,
+fn precondition(op: &ListOp, ret: &ListRet) -> Option<String> {
+    Wording::<List>::precondition(&Values::DECIMAL, op, ret)
+}
+
+impl Wording<List> for Values<'_> {
+    fn operation(&self, op: &ListOp, ret: Option<&ListRet>) -> String {
+        let call = match *op {
+            ListOp::Read => "read()".to_owned(),
+            ListOp::Append { value } => format!("append({})", self.one(value)),
+            ListOp::Insert { at, value } => format!("insert({at}, {})", self.one(value)),
+            ListOp::Pop => "pop()".to_owned(),
+        };
+        match ret {
+            None | Some(ListRet::Done) => call,
+            Some(ListRet::Values(values)) => format!("{call} -> {}", self.list(values)),
+            Some(ListRet::Popped(Some(value))) => format!("{call} -> {}", self.one(*value)),
+            Some(ListRet::Popped(None)) => format!("{call} -> empty"),
+        }
+    }
+
+    fn precondition(&self, _: &ListOp, ret: &ListRet) -> Option<String> {
+        match ret {
+            ListRet::Values(values) => Some(format!("the list would have to be {}", self.list(values))),
+            ListRet::Popped(Some(value)) => Some(format!("{} would have to be last in the list", self.one(*value))),
+            ListRet::Popped(None) => Some("the list would have to be empty".to_owned()),
+            ListRet::Done => None,
+        }
+    }
+
+    fn state(&self, state: &Vec<i64>) -> String {
+        self.list(state)
     }
 }
 

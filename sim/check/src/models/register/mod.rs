@@ -7,7 +7,9 @@ use std::fmt::{self, Debug, Formatter};
 use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
+use crate::linearizable::wording::Wording;
 use crate::linearizable::{Hints, Keys, Lookahead, Model};
+use crate::values::Values;
 
 /// An integer register with compare-and-set, initially empty.
 ///
@@ -51,10 +53,7 @@ pub struct RegisterState(Option<i64>);
 
 impl Debug for RegisterState {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            Some(value) => write!(f, "{value}"),
-            None => f.write_str("nil"),
-        }
+        f.write_str(&Wording::<Register>::state(&Values::DECIMAL, self))
     }
 }
 
@@ -90,17 +89,7 @@ impl Model for Register {
     }
 
     fn describe(op: &RegisterOp, ret: Option<&RegisterRet>) -> String {
-        let call = match op {
-            RegisterOp::Read => "read()".to_string(),
-            RegisterOp::Write { value } => format!("write({value})"),
-            RegisterOp::Cas { expected, new } => format!("cas({expected}, {new})"),
-        };
-        match ret {
-            None | Some(RegisterRet::Done) => call,
-            Some(RegisterRet::Value(Some(value))) => format!("{call} -> {value}"),
-            Some(RegisterRet::Value(None)) => format!("{call} -> nil"),
-            Some(RegisterRet::Swapped(swapped)) => format!("{call} -> {swapped}"),
-        }
+        Wording::<Register>::operation(&Values::DECIMAL, op, ret)
     }
 
     fn is_read_only(op: &RegisterOp, ret: Option<&RegisterRet>) -> bool {
@@ -141,16 +130,37 @@ impl Lookahead for Register {
 }
 
 fn precondition(op: &RegisterOp, ret: &RegisterRet) -> Option<String> {
-    match (op, ret) {
-        (_, RegisterRet::Value(Some(value))) => Some(format!("the register would have to be {value}")),
-        (_, RegisterRet::Value(None)) => Some("the register would have to be nil".to_owned()),
-        (RegisterOp::Cas { expected, .. }, RegisterRet::Swapped(true)) => {
-            Some(format!("the register would have to be {expected}"))
+    Wording::<Register>::precondition(&Values::DECIMAL, op, ret)
+}
+
+impl Wording<Register> for Values<'_> {
+    fn operation(&self, op: &RegisterOp, ret: Option<&RegisterRet>) -> String {
+        let call = match *op {
+            RegisterOp::Read => "read()".to_string(),
+            RegisterOp::Write { value } => format!("write({})", self.one(value)),
+            RegisterOp::Cas { expected, new } => format!("cas({}, {})", self.one(expected), self.one(new)),
+        };
+        match ret {
+            None | Some(RegisterRet::Done) => call,
+            Some(RegisterRet::Value(value)) => format!("{call} -> {}", self.optional(*value)),
+            Some(RegisterRet::Swapped(swapped)) => format!("{call} -> {swapped}"),
         }
-        (RegisterOp::Cas { expected, .. }, RegisterRet::Swapped(false)) => {
-            Some(format!("the register would have to differ from {expected}"))
-        }
-        _ => None,
+    }
+
+    fn precondition(&self, op: &RegisterOp, ret: &RegisterRet) -> Option<String> {
+        let condition = match (op, ret) {
+            (_, RegisterRet::Value(value)) => format!("be {}", self.optional(*value)),
+            (RegisterOp::Cas { expected, .. }, RegisterRet::Swapped(true)) => format!("be {}", self.one(*expected)),
+            (RegisterOp::Cas { expected, .. }, RegisterRet::Swapped(false)) => {
+                format!("differ from {}", self.one(*expected))
+            }
+            _ => return None,
+        };
+        Some(format!("the register would have to {condition}"))
+    }
+
+    fn state(&self, state: &RegisterState) -> String {
+        self.optional(state.0)
     }
 }
 
