@@ -1,12 +1,16 @@
 //! Writes histories as EDN.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::Model;
 use crate::lines::{Ended, Line};
 use crate::meaning::Meaning;
 use crate::sort;
+
+/// The field of a completion that holds the result of a successful operation, if `:type` and `:value` do not show it.
+pub(super) const RESULT: &str = "seedbed/result";
 
 /// Renumbers the processes as Jepsen does, so that each process has one operation at a time and is not reused after an
 /// unknown outcome. Client `i` of `n` starts as process `i`, and its process number increases by `n` whenever it needs
@@ -48,6 +52,10 @@ pub fn renumbered(lines: &[Line]) -> Vec<Line> {
 ///
 /// `:value` holds the [argument](Line::argument) or the [result](Line::result). The fields `:input` and `:output`
 /// preserve their text, so that [`History::lines`](super::History::lines) can restore the history without loss.
+///
+/// Knossos's models take every `:ok` as an operation that has happened, and read its argument from the completion. So a
+/// refusal, such as a `cas` that returns `false`, is written as `:fail`, and an addition that returns a flag repeats
+/// its argument. The field `:seedbed/result` then has the result. The contents of a set are written as a set.
 pub fn write(lines: &[Line]) -> String {
     let lines = renumbered(lines);
     order(&lines).into_iter().enumerate().map(|(index, (op, is_end))| event(&lines[op], index, is_end)).collect()
@@ -77,22 +85,64 @@ pub(super) fn order(lines: &[Line]) -> Vec<(usize, bool)> {
     order
 }
 
+/// What the `:value` of an event holds.
+#[derive(Clone, Copy, PartialEq)]
+enum Form<'a> {
+    Argument,
+    /// The argument of an operation that has answered that it has no effect.
+    Refusal,
+    Result,
+    /// The result, as a set of these elements.
+    Set(&'a [Value]),
+}
+
+impl Form<'_> {
+    /// The form of the completion of a successful operation.
+    fn of_result(line: &Line) -> Form<'_> {
+        let model = line.model.as_deref().and_then(Model::named);
+        let (Some(model), Some(meaning)) = (model, Meaning::named(&line.kind)) else { return Form::Result };
+        match (meaning, &line.result) {
+            (_, result) if !meaning.took_effect(result) => Form::Refusal,
+            (Meaning::Write | Meaning::Cas | Meaning::Add, result) if *result != line.argument => Form::Argument,
+            (Meaning::Read, Value::Null) if model == Model::Set => Form::Set(&[]),
+            // A set of EDN cannot have an element twice, and the checker must see that.
+            (Meaning::Read, Value::Array(elements)) if model == Model::Set && are_distinct(elements) => {
+                Form::Set(elements)
+            }
+            _ => Form::Result,
+        }
+    }
+}
+
+fn are_distinct(elements: &[Value]) -> bool {
+    BTreeSet::from_iter(elements.iter().map(Value::to_string)).len() == elements.len()
+}
+
 /// `{:index 0, :time 500, :type :invoke, :process 3, :f :put, :key "k", :value "v", :model :kv, :node "client-3", ..}`
 fn event(line: &Line, index: usize, is_end: bool) -> String {
+    let is_ok = is_end && line.outcome == Some(Ended::Ok);
+    let form = if is_ok { Form::of_result(line) } else { Form::Argument };
     let (what, at) = match (is_end, line.outcome) {
         (false, _) => ("invoke", Some(line.invoked_ns)),
-        (true, Some(Ended::Ok)) => ("ok", line.ended_ns),
-        (true, Some(Ended::Failed)) => ("fail", line.ended_ns),
+        (true, Some(Ended::Ok)) if form != Form::Refusal => ("ok", line.ended_ns),
+        (true, Some(Ended::Ok | Ended::Failed)) => ("fail", line.ended_ns),
         (true, _) => ("info", line.ended_ns),
     };
-    let is_ok = is_end && line.outcome == Some(Ended::Ok);
-    let value = if is_ok { &line.result } else { &line.argument };
     let quoted = |text: &str| Value::from(text).to_string();
     let mut fields = vec![("index", index.to_string())];
     fields.extend(at.map(|at| ("time", at.to_string())));
     fields.extend([("type", keyword(what)), ("process", line.process.to_string()), ("f", keyword(&line.kind))]);
     fields.extend(line.key.as_ref().map(|key| ("key", to_edn(key))));
-    fields.push(("value", transaction(value).unwrap_or_else(|| to_edn(value))));
+    let edn = |value: &Value| transaction(value).unwrap_or_else(|| to_edn(value));
+    let value = match form {
+        Form::Argument | Form::Refusal => edn(&line.argument),
+        Form::Result => edn(&line.result),
+        Form::Set(elements) => format!("#{{{}}}", elements.iter().map(to_edn).collect::<Vec<_>>().join(" ")),
+    };
+    fields.push(("value", value));
+    if is_ok && matches!(form, Form::Argument | Form::Refusal) {
+        fields.push((RESULT, edn(&line.result)));
+    }
     if !is_end {
         fields.extend(line.model.as_deref().map(|model| ("model", keyword(model))));
         fields.extend(line.level.as_deref().map(|level| ("level", keyword(level))));

@@ -52,13 +52,17 @@ Examples:
   # write a timeline for ui.perfetto.dev
   cargo dst export SCENARIO SEED --perfetto run.json
 
-  # write a history for checkers such as Knossos, Elle and Porcupine
+  # write a history for Jepsen's checkers, such as Knossos and Elle
   cargo dst export SCENARIO SEED --history history.edn
 
   # convert an existing history, such as the one in a bundle, to the other format
   cargo dst export history.edn --history history.jsonl
 
 Histories follow Jepsen's conventions: a process performs one operation at a time, and stops after an unknown outcome. \
+In EDN, a refusal such as a compare-and-set that did not swap is a `:fail`. Knossos's models take one `:key` at a \
+time. They suit `read`, `write` and `cas` of a register, `acquire` and `release` of a mutex, and `add` and `read` of a \
+set.
+
 `dst check-history` needs no options for these files, because each operation records either the model and isolation \
 level or the system. For programs, a final line holds everything else the clients saw, such as versions, watches and \
 dumps. Jepsen's checkers skip that line; `dst check-history` uses it to repeat the run's checks.";

@@ -5,8 +5,8 @@
 use super::{BadEvent, Completion, Event, History, Location, Pair, START};
 use crate::ParseError;
 use crate::hash::FixedMap;
-use crate::jepsen::Value;
 use crate::jepsen::syntax::Place;
+use crate::jepsen::{Value, write};
 use crate::lines::Ended;
 use crate::meaning::Meaning;
 
@@ -81,6 +81,12 @@ impl Fields {
                 Some("value") => fields.value = Some(field),
                 _ => fields.rest.push((key, field)),
             }
+        }
+
+        // An export has adapted this completion to Jepsen's conventions.
+        if let Some(index) = fields.rest.iter().position(|(key, _)| key.name() == Some(write::RESULT)) {
+            fields.kind = Value::Keyword("ok".into());
+            fields.value = Some(fields.rest.remove(index).1);
         }
         Ok(fields)
     }

@@ -61,6 +61,46 @@ fn operations_of_another_model_or_of_none_are_not_judged() {
     assert!(judged(&mixed, Model::Lock).unwrap_err().to_string().contains("has the model store, not mutex"));
 }
 
+/// The completion that is written for one successful operation, after checking that the operation is read back.
+#[track_caller]
+fn completion(model: &str, kind: &str, argument: serde_json::Value, result: serde_json::Value) -> String {
+    let line = Line { model: Some(model.to_owned()), argument, result, ..line(0, kind, 1, Some((2, Ended::Ok)), None) };
+    let text = write(std::slice::from_ref(&line));
+    assert_eq!(History::parse(&text).unwrap().lines().unwrap(), [line]);
+    let event: Value = text.lines().last().unwrap().parse().unwrap();
+    format!("{} {}", event.field("type").unwrap(), event.field("value").unwrap())
+}
+
+/// Knossos performs each `:ok` with the `:value` of the completion, and compares a set with Clojure's `=`.
+#[test]
+fn completions_have_the_form_that_the_models_of_knossos_read() {
+    assert_eq!(completion("register", "cas", json!([1, 2]), json!([1, 2])), ":ok [1 2]");
+    assert_eq!(completion("register", "cas", json!([1, 2]), json!(true)), ":ok [1 2]");
+    assert_eq!(completion("register", "cas", json!([1, 2]), json!(false)), ":fail [1 2]");
+    assert_eq!(completion("register", "write", json!(false), json!(false)), ":ok false");
+    assert_eq!(completion("register", "read", json!(null), json!(false)), ":ok false");
+    assert_eq!(completion("mutex", "release", json!(3), json!(false)), ":fail 3");
+    assert_eq!(completion("queue", "dequeue", json!(null), json!(null)), ":fail nil");
+    assert_eq!(completion("set", "add", json!(3), json!(false)), ":ok 3");
+    assert_eq!(completion("set", "read", json!(null), json!([1, 2])), ":ok #{1 2}");
+    assert_eq!(completion("set", "read", json!(null), json!([])), ":ok #{}");
+    assert_eq!(completion("set", "read", json!(null), json!([1, 1])), ":ok [1 1]");
+    assert_eq!(completion("list", "read", json!(null), json!([1, 2])), ":ok [1 2]");
+}
+
+#[test]
+fn a_refusal_is_still_checked_in_an_export() {
+    let register = |kind, at: u64, argument, result| {
+        let line = line(0, kind, at, Some((at + 1, Ended::Ok)), None);
+        Line { model: Some("register".to_owned()), argument, result, ..line }
+    };
+    let verdict_of_refusing = |old: i64| {
+        let lines = [register("write", 1, json!(1), json!(1)), register("cas", 3, json!([old, 2]), json!(false))];
+        judged(&write(&lines), Options::default()).unwrap().verdict
+    };
+    assert_eq!([verdict_of_refusing(7), verdict_of_refusing(1)], [Pass, Fail]);
+}
+
 proptest! {
     #![proptest_config(seeds::cases(32, 1_000))]
 
