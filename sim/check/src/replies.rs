@@ -35,6 +35,14 @@ pub fn check_echoes<O, R: Debug + PartialEq>(history: &[Operation<O, R>], echo: 
 
 /// Checks that no two operations return the same id.
 pub fn check_unique_ids<O, R: Debug + Ord>(history: &[Operation<O, R>]) -> Violations {
+    check_unique_ids_with(history, &seconds)
+}
+
+/// As [`check_unique_ids`], with a function that shows times.
+pub(crate) fn check_unique_ids_with<O, R: Debug + Ord>(
+    history: &[Operation<O, R>],
+    time: &dyn Fn(u64) -> String,
+) -> Violations {
     let mut returned_at = BTreeMap::new();
     let mut violations = Violations::default();
     for (_, at, id) in completed(history) {
@@ -44,7 +52,7 @@ pub fn check_unique_ids<O, R: Debug + Ord>(history: &[Operation<O, R>]) -> Viola
         let first = at.min(other);
         let second = at.max(other);
         let id = abbreviate(id);
-        let text = format!("the id {id} was returned at {}, and again at {}", seconds(first), seconds(second));
+        let text = format!("the id {id} was returned at {}, and again at {}", time(first), time(second));
         violations.add(Violation::new(text).at(second).citing(first));
     }
     violations

@@ -27,7 +27,7 @@ pub(super) fn is_recognised(calls: &[Call<'_>], model: Model, has_invocations: b
         Some([key, _]) if key.items().is_some() => false,
         Some([_, value]) if call.is(Meaning::Cas) => value.pair().is_some(),
         Some(_) if call.is(Meaning::Read) && model == Model::Bank => false,
-        Some(_) => matches!(model, Model::Counter | Model::MultiRegister | Model::Bank),
+        Some(_) => matches!(model, Model::Counter | Model::PnCounter | Model::MultiRegister | Model::Bank),
         None => false,
     };
     calls.iter().any(has_only_a_key)

@@ -10,8 +10,10 @@ use super::history::{BadEvent, Call};
 use super::judgement::counted;
 use super::legend::Legend;
 use super::objects::{Object, Verdict};
+use super::set::Repetitions;
 use super::{
-    Error, History, Judgement, Model, Options, Validity, Value, bank, independent, isolation, recording, unused,
+    Error, History, Judgement, Model, Options, Validity, Value, bank, consumers, independent, isolation, recording,
+    unused,
 };
 use crate::lines::NO_MODEL;
 use crate::meaning::Meaning;
@@ -187,8 +189,8 @@ fn validate_level(model: Model, level: &str) -> Result<(), Error> {
         Counter => &["linearizable", "bounds", "eventual"],
         Set => &["linearizable", "eventual"],
         Queue => &["linearizable", "strict", "ordered", "eventual"],
-        Bank => &["eventual"],
-        Kafka => &[],
+        Bank | GSet | PnCounter => &["eventual"],
+        Kafka | Echo | UniqueIds => &[],
         _ => &["linearizable"],
     };
     if !levels.contains(&level) {
@@ -204,11 +206,11 @@ fn validate_initial(model: Model, initial: &Value) -> Result<(), Error> {
     use Model::*;
     let fits = match model {
         Register | MultiRegister | RwRegister => Ok(()),
-        Counter => initial.integer().map(drop),
-        Set => initial.elements().map(drop),
+        Counter | PnCounter => initial.integer().map(drop),
+        Set | GSet => initial.elements().map(drop),
         List | Queue => initial.list().map(drop),
         Bank => bank::parse_total(initial).map(drop),
-        ListAppend | Kv | Store | Lock | Log | Kafka => {
+        ListAppend | Kv | Store | Lock | Log | Kafka | Echo | UniqueIds => {
             return Err(unsupported(model, "initial value", "begin the history with operations that create it"));
         }
     };
@@ -222,7 +224,13 @@ enum Check {
     Bank,
     EventualBank,
     Kafka,
+    /// Logs in the form of Jepsen's test.
+    Consumers,
+    Echoes,
+    UniqueIds,
     EventualSet,
+    /// An eventual set whose reads may repeat elements.
+    GSet,
     EventualCounter,
     BoundedCounter,
     EventualQueue,
@@ -241,9 +249,13 @@ impl Check {
         match (model, options.level.as_deref()) {
             (Model::Bank, Some("eventual")) => Check::EventualBank,
             (Model::Bank, _) => Check::Bank,
+            (Model::Kafka, _) if consumers::is_recognised(calls) => Check::Consumers,
             (Model::Kafka, _) => Check::Kafka,
+            (Model::Echo, _) => Check::Echoes,
+            (Model::UniqueIds, _) => Check::UniqueIds,
+            (Model::GSet, _) => Check::GSet,
             (Model::Set, Some("eventual")) => Check::EventualSet,
-            (Model::Counter, Some("eventual")) => Check::EventualCounter,
+            (Model::Counter, Some("eventual")) | (Model::PnCounter, _) => Check::EventualCounter,
             (Model::Counter, Some("bounds")) => Check::BoundedCounter,
             (Model::Queue, Some("ordered" | "strict")) if has_deliveries && !has_acks => Check::MissingAcks,
             (Model::Queue, Some("ordered" | "strict")) => Check::OrderedBroker,
@@ -259,7 +271,11 @@ impl Check {
             Check::Bank => object.bank(),
             Check::EventualBank => object.eventual_bank(),
             Check::Kafka => object.kafka(),
-            Check::EventualSet => object.eventual_set(),
+            Check::Consumers => object.consumers(),
+            Check::Echoes => object.echoes(),
+            Check::UniqueIds => object.unique_ids(),
+            Check::EventualSet => object.eventual_set(Repetitions::Forbidden),
+            Check::GSet => object.eventual_set(Repetitions::Allowed),
             Check::EventualCounter => object.eventual_counter(),
             Check::BoundedCounter => object.bounded_counter(),
             Check::EventualQueue => object.eventual_queue(),
@@ -273,12 +289,16 @@ impl Check {
         match self {
             Check::Linearizability => "linearizable",
             Check::Bank | Check::EventualBank => "every read has the same total",
-            Check::Kafka => "each log has one order, and lacks no message",
+            Check::Kafka | Check::Consumers => "each log has one order, and lacks no message",
+            Check::Echoes => "each reply is the echo of its request",
+            Check::UniqueIds => "no id is returned twice",
             Check::BoundedCounter => "every read is within its bounds",
             Check::OrderedBroker | Check::MissingAcks => "no message is lost, unexpected or out of order",
-            Check::EventualSet | Check::EventualCounter | Check::EventualQueue | Check::EventualBroker => {
-                "the final state has no lost or unexpected values"
-            }
+            Check::EventualSet
+            | Check::GSet
+            | Check::EventualCounter
+            | Check::EventualQueue
+            | Check::EventualBroker => "the final state has no lost or unexpected values",
         }
     }
 }

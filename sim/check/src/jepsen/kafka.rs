@@ -1,4 +1,5 @@
-//! Parses the operations of Maelstrom's workload `kafka`, and passes them to [`crate::kafka`].
+//! Parses operations that mirror the requests of Maelstrom's workload `kafka`, and passes them to [`crate::kafka`].
+//! The histories that Maelstrom itself records have another form, which [`consumers`](super::consumers) parses.
 //!
 //! | `:f` | argument | result |
 //! |---|---|---|

@@ -12,6 +12,7 @@
 //! | `:key` | the object on which the operation acts. Each key is checked separately; transactions specify their keys in `:value` |
 //! | `:time` | a number or a date of ISO 8601, compared with the order of the file; whole numbers show as nanoseconds |
 //! | `:model`, `:level` | in an exported history, how the operation should be checked |
+//! | `:seedbed/result` | in an exported history, a result that `:value` cannot hold; see [`write()`] |
 //!
 //! Events are ordered by their position in the file. A completion belongs to the open invocation of its process, and an
 //! invocation without a completion has an unknown outcome. A file may also contain only completions, as Elle's examples
@@ -40,6 +41,7 @@
 //! | `legend` | mapping values to integers for the checkers, and back to values in explanations |
 //! | `objects` | what the checks of all objects share |
 //! | `register`, `set`, `bank`, `transactions` and so on | the events and the check of each model |
+//! | `consumers` | the model `kafka` in the form of Jepsen's test, with transactions and consumers |
 //! | `recording` | versions, watches and dumps |
 //! | `options`, `judge`, `isolation`, `judgement` | choosing a check, and the verdict |
 //! | `requirements` | what a history must have done in order to pass |
@@ -50,6 +52,7 @@
 
 mod bank;
 mod broker;
+mod consumers;
 mod counter;
 mod hidden;
 mod history;
@@ -69,6 +72,7 @@ mod queue;
 mod recorder;
 mod recording;
 mod register;
+mod replies;
 mod requirements;
 mod set;
 mod store;

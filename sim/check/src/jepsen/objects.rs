@@ -74,7 +74,14 @@ impl<'h> Object<'_, 'h> {
             Model::Queue => self.linearizable_queue(&self.queue()?),
             Model::Lock => self.search::<Lock>(&self.lock()?, &self.values(), budget),
             Model::Log => self.log()?,
-            Model::Bank | Model::Kafka | Model::ListAppend | Model::RwRegister => {
+            Model::Bank
+            | Model::Kafka
+            | Model::ListAppend
+            | Model::RwRegister
+            | Model::GSet
+            | Model::PnCounter
+            | Model::Echo
+            | Model::UniqueIds => {
                 unreachable!("{model} has a check of its own")
             }
         })

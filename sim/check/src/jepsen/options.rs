@@ -40,14 +40,42 @@ pub enum Model {
     Bank,
     /// Logs with offsets, for [`kafka`](crate::kafka).
     Kafka,
+    /// A grow-only set that is [eventually](crate::eventual::set) consistent. As in Maelstrom, a read may list an
+    /// element more than once.
+    GSet,
+    /// A counter that is [eventually](crate::eventual::counter) consistent.
+    PnCounter,
+    /// A service that [returns its argument](crate::replies::check_echoes).
+    Echo,
+    /// A service that [generates ids](crate::replies::check_unique_ids).
+    UniqueIds,
 }
 
 impl Model {
     /// All models.
     #[doc(hidden)]
-    pub const ALL: [Model; 14] = {
+    pub const ALL: [Model; 18] = {
         use Model::*;
-        [ListAppend, RwRegister, Register, MultiRegister, Kv, Store, Counter, Set, List, Queue, Lock, Log, Bank, Kafka]
+        [
+            ListAppend,
+            RwRegister,
+            Register,
+            MultiRegister,
+            Kv,
+            Store,
+            Counter,
+            Set,
+            List,
+            Queue,
+            Lock,
+            Log,
+            Bank,
+            Kafka,
+            GSet,
+            PnCounter,
+            Echo,
+            UniqueIds,
+        ]
     };
 
     /// Returns the model's name, followed by its names in Knossos and Maelstrom.
@@ -67,6 +95,10 @@ impl Model {
             Model::Log => &["log"],
             Model::Bank => &["bank"],
             Model::Kafka => &["kafka"],
+            Model::GSet => &["g-set", "broadcast"],
+            Model::PnCounter => &["pn-counter", "g-counter"],
+            Model::Echo => &["echo"],
+            Model::UniqueIds => &["unique-ids"],
         }
     }
 
@@ -96,7 +128,14 @@ impl Model {
             Model::Bank => {
                 "`:transfer`, `:read` -> `{account balance}`: constant total, no overdraft, no lost transfer"
             }
-            Model::Kafka => "`:send 7` with a field `:key` -> the offset, `:poll {key offset}` -> `{key [[offset 7]]}`",
+            Model::Kafka => {
+                "Jepsen's and Maelstrom's `[[:send key 7] [:poll]]`, with `:assign`; or `:send 7` with a field `:key` \
+                 -> the offset, `:poll {key offset}` -> `{key [[offset 7]]}`"
+            }
+            Model::GSet => "Maelstrom's g-set and broadcast, eventually consistent: `:add 3`, `:broadcast 3`, `:read`",
+            Model::PnCounter => "Maelstrom's pn-counter and g-counter, eventually consistent: `:add 3`, `:read`",
+            Model::Echo => "Maelstrom's `:echo \"a\"` -> `{:echo \"a\"}`",
+            Model::UniqueIds => "`:generate` -> an id that no other operation returns",
         }
     }
 

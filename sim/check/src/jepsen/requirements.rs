@@ -9,7 +9,7 @@ use super::history::Call;
 use super::judge::belongs_to;
 use super::judgement::counted;
 use super::objects::micro_op;
-use super::{History, Judgement, Model, Validity, Value};
+use super::{History, Judgement, Model, Validity, Value, consumers};
 use crate::meaning::Meaning;
 
 /// The number of attempts without any answer that is unlikely to be bad luck.
@@ -66,7 +66,8 @@ impl History {
         let mut late_reads = Attempts::default();
         let mut late_writes = Attempts::default();
         let mut kinds = BTreeMap::<&str, Attempts>::new();
-        for call in self.calls().iter().filter(|call| belongs_to(call, model)) {
+        let is_management = |call: &Call<'_>| model == Model::Kafka && consumers::is_management(call);
+        for call in self.calls().iter().filter(|call| belongs_to(call, model) && !is_management(call)) {
             let is_read = is_read(call, model, judgement.has_tuples);
             let (class, late) = if is_read { (&mut reads, &mut late_reads) } else { (&mut writes, &mut late_writes) };
             class.add(call, judgement.has_tuples);

@@ -20,6 +20,13 @@ type Operations = Vec<Operation<SetOp, SetRet>>;
 /// At most two elements whose operations are not linearizable even without all other elements.
 type Witnesses = BTreeSet<i64>;
 
+/// Whether a read may list an element more than once.
+#[derive(Clone, Copy)]
+pub(super) enum Repetitions {
+    Allowed,
+    Forbidden,
+}
+
 const NEVER_READ: &str = "the set was never read, so nothing was checked";
 
 pub(super) const NO_FINAL_READ: &str =
@@ -100,7 +107,7 @@ impl<'h> Object<'_, 'h> {
 
     /// Checks that no read has an element that was not added, and that each final read has all elements that were added
     /// or read before it began.
-    pub(super) fn eventual_set(&self) -> Result<Verdict, BadEvent> {
+    pub(super) fn eventual_set(&self, repetitions: Repetitions) -> Result<Verdict, BadEvent> {
         if let Some(call) = self.calls.iter().find(|call| !matches!(call.meaning(), Some(Meaning::Add | Meaning::Read)))
         {
             return Err(call.bad_input(call.unexpected_function("`:add` or `:read` at the level `eventual`")));
@@ -111,7 +118,10 @@ impl<'h> Object<'_, 'h> {
         }
 
         let finals = self.final_reads();
-        let mut violations = self.repetitions(&all);
+        let mut violations = match repetitions {
+            Repetitions::Allowed => Violations::default(),
+            Repetitions::Forbidden => self.repetitions(&all),
+        };
         violations.extend(eventual::check_set(&all, &finals, &|at| self.moment(at), self.values()));
         let verdict = if finals.is_empty() { Verdict::Unknown(NO_FINAL_READ.to_owned()) } else { Verdict::Pass };
         Ok(verdict.unless_violated(violations))

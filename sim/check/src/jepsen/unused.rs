@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::{Ascent, BadEvent, Call};
-use super::{History, Model, Value, bank};
+use super::{History, Model, Value, bank, consumers};
 use crate::lines::NO_MODEL;
 use crate::meaning::Meaning;
 
@@ -44,7 +44,11 @@ impl Fields {
             Some("version" | "revision") => self.has_numbers,
             Some("level") => model.is_transactional(),
             Some("final?") if call.is(Meaning::Poll) => is_flag,
-            Some("final?") => is_flag && matches!(model, Model::Set | Model::Counter | Model::Bank | Model::Kafka),
+            Some("final?") => {
+                use Model::{Bank, Counter, GSet, Kafka, PnCounter, Set};
+                is_flag && matches!(model, Set | GSet | Counter | PnCounter | Bank | Kafka)
+            }
+            Some(consumers::SEEKS_TO_BEGINNING | consumers::REBALANCE_LOG) => model == Model::Kafka,
             Some("duplicates?") => is_flag && call.is(Meaning::Watch),
             // Jepsen and the export say where an operation ran, and an export repeats its values as text.
             Some("node") => true,

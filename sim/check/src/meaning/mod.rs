@@ -87,7 +87,7 @@ impl Meaning {
             "append" => Meaning::Append,
             "delete" => Meaning::Delete,
             "scan" | "list" => Meaning::Scan,
-            "add" => Meaning::Add,
+            "add" | "broadcast" => Meaning::Add,
             "fetch-add" | "fetch_add" => Meaning::FetchAdd,
             "remove" => Meaning::Remove,
             "contains" => Meaning::Contains,

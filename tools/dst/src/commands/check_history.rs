@@ -74,6 +74,9 @@ Examples:
   # check that a Jepsen history is linearizable, and draw the violation if it is not
   cargo dst check-history etcd.edn --model register -o etcd.html
 
+  # check a test of Maelstrom; the model is the name of its workload
+  cargo dst check-history store/latest/history.edn --model broadcast
+
   # export the transactions from a run of the example system txn, which needs a clone of Seedbed
   cargo dst export scenarios/txn/snapshot.toml 1 --history history.edn
 

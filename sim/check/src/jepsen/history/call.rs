@@ -77,6 +77,11 @@ impl<'h> Call<'h> {
         }
     }
 
+    /// The position and the `:value` of the completion, whatever its type.
+    pub(in crate::jepsen) fn completion(&self) -> Option<(u64, &'h Value)> {
+        self.pair.completion.as_ref().map(|Completion { event, .. }| (event.position, &event.value))
+    }
+
     /// The position of an `:ok`.
     pub(in crate::jepsen) fn ok_at(&self) -> Option<u64> {
         self.outcome().ok_at()

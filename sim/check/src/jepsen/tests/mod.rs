@@ -2,12 +2,15 @@
 
 mod bank;
 mod broker;
+mod consumers;
 mod export;
 mod fields;
 mod hidden;
+mod maelstrom;
 mod models;
 mod mutated;
 mod reading;
+mod verbatim;
 
 use super::Validity::{Fail, Pass, Unknown};
 use super::*;

@@ -61,15 +61,19 @@ fn each_format_gives_the_same_judgement() {
     let table = rows(|p, t, f, v| format!("{p}\t:{t}\t:{f}\t{v}"));
     let dated =
         rows(|p, t, f, v| format!("2026-05-01 10:00:00,120{{GMT}}\tINFO\t[worker 0] jepsen.print: {p} :{t} :{f} {v}"));
+    let console = rows(|p, t, f, v| {
+        format!("INFO [2026-05-01 10:00:00,120] jepsen worker {p} - jepsen.util {p}\t:{t}\t:{f}\t{v}")
+    });
     let log = rows(|p, t, f, v| format!("INFO  jepsen.util - {p}\t:{t}\t:{f}\t{v}"));
     let said = |text: String| judged(&text, Model::Register).unwrap().to_string();
     let expected = said(edn.join("\n"));
     assert!(expected.contains("process 1 read() -> 2  [line 3 .. line 4]"), "{expected}");
+    let one_line = said(json.concat());
     let wrapped = [format!("({})", edn.join("\r\n")), format!("\u{feff}[{}]", json.join(",\n"))];
-    for text in [json.join("\n"), table.join("\n"), log.join("\n"), dated.join("\n")].into_iter().chain(wrapped) {
+    for text in [json, table, log, dated, console].map(|rows| rows.join("\n")).into_iter().chain(wrapped) {
         assert_eq!(said(text), expected);
     }
-    assert!(said(json.concat()).contains("[line 1:109 .. line 1:167]"), "{}", said(json.concat()));
+    assert!(one_line.contains("[line 1:109 .. line 1:167]"), "{one_line}");
 }
 
 #[test]

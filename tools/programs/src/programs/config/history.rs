@@ -111,7 +111,9 @@ impl Checker {
     pub(crate) fn for_options(options: &Options) -> Option<Checker> {
         Some(match options.model? {
             Model::ListAppend | Model::RwRegister => Checker::Isolation,
-            Model::Bank | Model::Kafka => Checker::Other,
+            Model::Bank | Model::Kafka | Model::GSet | Model::PnCounter | Model::Echo | Model::UniqueIds => {
+                Checker::Other
+            }
             _ if options.level.as_ref().is_some_and(|level| level != "linearizable") => Checker::Other,
             _ => Checker::Linearizability,
         })

@@ -84,6 +84,8 @@ impl Case {
         let levels: &[Option<&str>] = match model {
             Model::Counter => &[None, Some("bounds"), Some("eventual")],
             Model::Set | Model::Queue | Model::Bank => &[None, Some("eventual")],
+            // These are the levels `eventual` of sets and counters, and two comparisons of single replies.
+            Model::GSet | Model::PnCounter | Model::Echo | Model::UniqueIds => &[],
             _ => &[None],
         };
         levels.iter().map(|level| Case { model, level: level.map(str::to_owned) }).collect()

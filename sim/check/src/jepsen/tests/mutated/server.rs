@@ -111,6 +111,7 @@ fn functions(Case { model, level }: &Case) -> &'static [&'static str] {
         Model::Log => &["read", "append"],
         Model::Bank => &["read", "transfer", "transfer"],
         Model::Kafka => &["poll", "send", "send", "send", "commit-offsets", "list-committed-offsets"],
+        Model::GSet | Model::PnCounter | Model::Echo | Model::UniqueIds => unreachable!("{model} has no case"),
     }
 }
 
