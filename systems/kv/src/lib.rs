@@ -1,5 +1,7 @@
 //! A fault-tolerant key/value store, replicated with Raft.
 //!
+//! This crate is example code, which the installed `dst` includes. Its API is unstable: any release may change it.
+//!
 //! The store follows the MIT 6.824 lab "fault-tolerant key/value service", and adds compare-and-swap, delete, range
 //! scans, reads without log entries, expiring sessions and membership changes. The map itself is a state machine
 //! ([`store`]). Replication and the filtering of duplicate requests are in [`rsm`] and `raft`.

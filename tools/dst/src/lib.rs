@@ -102,6 +102,19 @@ pub fn main(systems: Vec<Box<dyn DynSystem>>) -> ExitCode {
     commands::main(&systems).into()
 }
 
+/// Like [`main()`], for the `dst` that Seedbed distributes.
+///
+/// In a user's crate that has the name of an example, the scenarios mean the user's system. The example is left out
+/// there, so that its verdict cannot be taken for one about that crate.
+#[doc(hidden)]
+pub fn main_with_examples(mut examples: Vec<Box<dyn DynSystem>>) -> ExitCode {
+    disable_alias();
+    if let Some(name) = catalog::own_crate::name() {
+        examples.retain(|example| example.description().name != name);
+    }
+    main(examples)
+}
+
 /// Runs one `dst` command in the calling process, without worker processes, and writes its output to `console`.
 ///
 /// The first element of `args` is the program's name, as in [`std::env::args`].

@@ -1,5 +1,7 @@
 //! Building blocks for every system, most of them for its clients.
 //!
+//! This crate is example code, which the installed `dst` includes. Its API is unstable: any release may change it.
+//!
 //! | module | contents |
 //! |---|---|
 //! | [`session`] | request ids, and the client table by which a server detects duplicates |

@@ -1,5 +1,7 @@
 //! Raft: a replicated log that survives the loss of any minority of its servers.
 //!
+//! This crate is example code, which the installed `dst` includes. Its API is unstable: any release may change it.
+//!
 //! Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", 2014 ("the paper";
 //! sections and figures without a name are in the paper), and Ongaro, "Consensus: Bridging Theory and Practice", 2014
 //! ("the thesis").

@@ -1,5 +1,7 @@
 //! Replicated state machines on Raft: everything between the commands of a system and the log.
 //!
+//! This crate is example code, which the installed `dst` includes. Its API is unstable: any release may change it.
+//!
 //! A library, not a system. A system defines its state and its commands ([`StateMachine`]). The library adds replicas
 //! ([`Replica`]), a service for clients and operators ([`service`]), clients that find the leader and retry
 //! ([`Client`]), and a watch on leadership ([`Leadership`]). [`testing::ExecutedByAll`] measures the time until a

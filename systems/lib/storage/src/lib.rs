@@ -1,6 +1,8 @@
 //! Durable storage on disks with torn writes, bit rot, I/O errors and no space: a write-ahead log, snapshot files, and
 //! both together.
 //!
+//! This crate is example code, which the installed `dst` includes. Its API is unstable: any release may change it.
+//!
 //! A library, not a system. A large state is kept as a snapshot and a log ([`Checkpointed`]); a small state is one file
 //! that is replaced as a whole ([`replace`]). A server whose disk has failed starts again ([`restart()`]).
 //!

@@ -17,16 +17,6 @@ fn list_shows_the_systems_of_this_workspace() {
     assert!(!listing["systems"].as_array().unwrap().is_empty());
 }
 
-#[path = "../../../cli/src/examples.rs"]
-mod installed;
-
-/// An installed `dst` knows only their names.
-#[test]
-fn the_names_of_the_systems_are_complete() {
-    let names: Vec<String> = crate::systems::all().iter().map(|system| system.description().name).collect();
-    assert_eq!(names, installed::SYSTEMS);
-}
-
 #[test]
 fn the_overview_of_all_systems_fits_one_screen() {
     let overview = in_repository().dst("list").expect(Exit::Passed).out;

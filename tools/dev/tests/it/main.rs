@@ -9,9 +9,11 @@
 //! | [`delegation`] | `dst` passes the commands that need programs to `dst-programs` |
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`github`] | the workflows of GitHub Actions, in an emulator |
+//! | [`installed`] | the `dst` that Cargo installs: its example system, and where it came from |
 //! | [`minimal`] | shrinking of the planted bugs |
 //! | [`oddities`] | unusual scenarios that a correct system passes |
 //! | [`one_build`] | the installation and a new crate reuse the build of the clone |
+//! | [`packages`] | the published packages: their order, and a build without `--cfg madsim` |
 //! | [`programs`] | the example programs, the presets and the published failures, with what `.ci/run` installs |
 //! | [`reference`] | the pages of the book that are generated from the code |
 //! | [`real`] | the real back end, on this host and as a program |
@@ -37,12 +39,14 @@ mod detection;
 mod examples;
 mod exports;
 mod github;
+mod installed;
 mod known;
 mod minimal;
 mod new;
 mod oddities;
 mod one_build;
 mod optimize;
+mod packages;
 mod programs;
 mod real;
 mod reference;

@@ -235,8 +235,8 @@ fn a_new_system_has_its_own_name_everywhere() {
 fn an_installed_dst_refers_to_cargo_in_the_crate_of_a_new_system() {
     let project = Project::new(DST_PROGRAMS);
     project.dst("new system my_store").expect(Exit::Passed);
-    let swept = Project::at(project.path("my_store"), DST_PROGRAMS).dst("sweep").expect(Exit::BadInput);
-    swept.says("run `cargo dst` in place of `dst`");
+    let swept = Project::at(project.path("my_store"), example("installed")).dst("sweep").expect(Exit::BadInput);
+    swept.says("put `cargo` before `dst`");
 }
 
 #[test]

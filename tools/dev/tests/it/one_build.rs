@@ -62,11 +62,17 @@ fn the_installation_compiles_only_its_executable_and_breaks_no_other_dst() {
     let installed = Project::at(clone.directory(), clone.path("installed/bin/dst"));
     let compiled = compiled_by(&clone, &install);
     assert!(compiled.iter().all(|name| name == "dst"), "{compiled:?}");
-    assert_eq!(system_names(installed.dst("list --json").expect(Exit::Passed).last())[0], "programs");
+    assert_eq!(system_names(installed.dst("list --json").expect(Exit::Passed).last())[..2], ["kv", "programs"]);
 
-    // The executable that `cargo dst` runs still has the example systems.
+    // The executable that `cargo dst` runs still has all example systems.
     let listing = Project::at(clone.directory(), DST).dst("list --json").expect(Exit::Passed).last();
-    assert!(system_names(listing).contains(&"kv".to_owned()));
+    assert!(system_names(listing).contains(&"raft".to_owned()));
+
+    // A copy of the installation outside the clone finds the clone by Cargo's record.
+    let elsewhere = Project::new("sh");
+    elsewhere.shell(&format!("cp -a '{}' .", clone.path("installed").display()));
+    elsewhere.shell("env -u CARGO_MANIFEST_DIR installed/bin/dst new system mine");
+    assert!(elsewhere.read("mine/Cargo.toml").contains(clone.path("sim/seedbed").to_str().unwrap()));
 
     // If a later installation fails, the earlier one still works.
     clone.write("tools/cli/src/main.rs", "compile_error!(\"broken\");");

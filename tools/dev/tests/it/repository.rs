@@ -61,6 +61,9 @@ fn later_commands_compile_no_library_again() {
 
     let with_tests = compiled(&[]);
     assert_eq!(&with_programs - &with_tests, BTreeSet::new());
+
+    let installation = &compiled(&["--package=seedbed-cli", "--edges=no-dev"]) - &with_tests;
+    assert!(installation.iter().all(|package| package.starts_with("seedbed-cli ")), "{installation:?}");
 }
 
 /// The targets of all packages of the workspace, as `cargo metadata` describes them.

@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `registry` | the systems of this `dst`, and their planted bugs |
+//! | `own_crate` | the user's crate with a native system, which another `dst` has |
 //! | `settings` | the parameters of a system, and the arguments of its workloads and actions |
 //! | `presets` | the embedded scenarios that others can extend |
 //! | `scenarios` | finds, loads and validates scenario files |
@@ -18,6 +19,7 @@
 pub(crate) mod executables;
 pub(crate) mod hash;
 pub(crate) mod inputs;
+pub(crate) mod own_crate;
 pub(crate) mod presets;
 pub(crate) mod programs;
 pub(crate) mod registry;

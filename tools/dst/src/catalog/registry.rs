@@ -1,6 +1,6 @@
 //! Looks up the systems that this `dst` can run, by name or for a scenario, and checks the names of their planted bugs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use seedbed::scenario::{Draft, suggest_closest};
@@ -8,7 +8,7 @@ use seedbed::system::{Description, PlantedInfo};
 use seedbed::{DynSystem, Mutation};
 
 use crate::base::exit::BadInput;
-use crate::catalog::programs;
+use crate::catalog::{own_crate, programs};
 
 /// The systems that were left out of this build, and how to get them.
 struct Omitted {
@@ -26,8 +26,18 @@ pub fn set_omitted_systems(names: &'static [&'static str], help: &'static str) {
     OMITTED.get_or_init(|| Omitted { names, help });
 }
 
-/// The help for an unknown system, if it is one that was left out of this build.
+/// The systems that were left out of this build. It may still have the libraries that they share with other systems.
+pub(crate) fn omitted() -> &'static [&'static str] {
+    OMITTED.get().map_or(&[], |omitted| omitted.names)
+}
+
+/// The help for an unknown system, if it is that of the user's crate, or one that was left out of this build.
 pub(crate) fn help_for_omitted(name: &str) -> Option<String> {
+    if own_crate::name().is_some_and(|own| own == name) {
+        // In a help text, the alias itself would be replaced by the name of this program.
+        let help = "a native system is compiled into the `dst` of its own crate; to run that, put `cargo` before `dst`";
+        return Some(help.to_owned());
+    }
     let omitted = OMITTED.get().filter(|omitted| omitted.names.contains(&name))?;
     Some(format!("this program was built without `{name}`; {}", omitted.help))
 }
@@ -106,6 +116,11 @@ impl<'a> Registry<'a> {
     /// The names of all systems.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.entries.iter().map(|entry| entry.description.name.as_str())
+    }
+
+    /// The names of all systems, and of those that were [left out](omitted).
+    pub(crate) fn names_with_omitted(&self) -> BTreeSet<&str> {
+        self.names().chain(omitted().iter().copied()).collect()
     }
 
     /// Refuses names of planted bugs that no system has.

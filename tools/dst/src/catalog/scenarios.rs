@@ -364,17 +364,8 @@ fn missing_system(name: &str, draft: &Draft, registry: &Registry<'_>) -> Diagnos
         return Diagnostic::error(title).label("this system runs programs").help(help);
     }
     let names = registry.names().chain(programs::SYSTEMS);
-    let help = help_for_omitted(name).or_else(|| help_for_own_crate(name));
-    let help = help.unwrap_or_else(|| suggest(name, "systems", names));
+    let help = help_for_omitted(name).unwrap_or_else(|| suggest(name, "systems", names));
     Diagnostic::error(format!("unknown system `{name}`")).label("no system has this name").help(help)
-}
-
-/// The help for an unknown system that has the name of the crate in the current directory, as after `dst new system`.
-fn help_for_own_crate(name: &str) -> Option<String> {
-    let manifest: toml::Table = fs::read_to_string("Cargo.toml").ok()?.parse().ok()?;
-    let package = manifest.get("package")?.get("name")?.as_str()?;
-    let help = "a native system is compiled into the `dst` of its own crate; run `cargo dst` in place of `dst`";
-    (package == name).then(|| help.to_owned())
 }
 
 fn examine_draft<'a>(

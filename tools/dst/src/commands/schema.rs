@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use seedbed::DynSystem;
 use serde_json::Value;
 
+use crate::base;
 use crate::base::exit::Exit;
 use crate::base::files;
 use crate::catalog::programs;
@@ -47,8 +48,9 @@ pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
 pub(crate) fn refresh(registry: &Registry<'_>, console: &Console) {
     let is_configured =
         CONFIGURATIONS.iter().any(|file| fs::read_to_string(file).is_ok_and(|text| text.contains(FILE)));
-    // An installed `dst` has no systems of its own, and would remove those of the project from the schema.
-    if !is_configured || registry.entries().is_empty() || is_newer_than_executable(FILE).unwrap_or(false) {
+    // An installed `dst` lacks the systems of the project, and would remove them from the schema.
+    let is_installed = base::text::dst() != base::text::ALIAS;
+    if !is_configured || is_installed || is_newer_than_executable(FILE).unwrap_or(false) {
         return;
     }
 

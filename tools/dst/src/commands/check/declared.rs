@@ -9,7 +9,7 @@ use seedbed::scenario::{Diagnostic, ScenarioError, Source, suggest};
 use seedbed::system::PlantedInfo;
 
 use crate::base::text;
-use crate::catalog::registry::{Entry, Registry};
+use crate::catalog::registry::{self, Entry, Registry};
 use crate::catalog::scenarios;
 
 /// The errors of each system that has any.
@@ -21,6 +21,10 @@ pub(crate) fn errors(registry: &Registry<'_>) -> Vec<ScenarioError> {
 ///
 /// A crate is skipped if none of its sites is declared, because its systems then belong to another program.
 fn of_sites(registry: &Registry<'_>) -> Option<ScenarioError> {
+    // A system that was left out may declare the other bugs of a shared library.
+    if !registry::omitted().is_empty() {
+        return None;
+    }
     let declared = registry.entries().iter().flat_map(|entry| &entry.description.planted);
     let problems = undeclared(&PROBES, &declared.map(|bug| bug.name.as_str()).collect::<Vec<_>>());
     (!problems.is_empty()).then(|| ScenarioError::new(Source::new("planted bugs", ""), problems))

@@ -33,7 +33,8 @@ pub(crate) struct ListArgs {
 
 const EXAMPLES: &str = "\
 The systems `programs`, `maelstrom` and `test` are built in, and run unmodified executables. Native systems appear \
-only if they are compiled into this command. A clone of Seedbed includes the example systems.
+only if they are compiled into this command. An installed `dst` has the example system kv, and a clone of Seedbed \
+has all examples.
 
 Examples:
   # list all systems, kinds of fault and mutations

@@ -1,6 +1,7 @@
 //! `dst new`: creates a scenario, a copy of a preset, a crate with a native system, or workflows for GitHub Actions.
 
 mod compose;
+mod origin;
 mod presets;
 mod programs;
 mod scenario;
@@ -68,8 +69,8 @@ pub(crate) struct NewSystemArgs {
     /// build]
     #[arg(long = "into", value_name = "DIR")]
     pub directory: Option<PathBuf>,
-    /// Depend on the Seedbed clone in DIR. Outside a clone, an installed `dst` needs this or --git [default: the source
-    /// tree that contains the working directory or this program]
+    /// Depend on the Seedbed clone in DIR [default: the clone that contains the working directory, or else the clone,
+    /// git commit or packages that this program was installed from]
     #[arg(long, value_name = "DIR")]
     pub source: Option<PathBuf>,
     /// Depend on Seedbed in this git repository instead of a local directory, so that other machines can build the
@@ -129,7 +130,7 @@ Examples:
   # create a crate that GitHub Actions can build; use the URL you cloned Seedbed from
   cargo dst new system my_store --into ../my_store --git https://example.com/seedbed.git
 
-  # write, check and run a swarm for the example system kv, which needs a clone of Seedbed
+  # write, check and run a swarm for the example system kv
   cargo dst new scenario kv slow-leader
   cargo dst check scenarios/kv/slow-leader.toml
   cargo dst replay scenarios/kv/slow-leader.toml 1";
@@ -306,7 +307,7 @@ fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
              the files in .github/workflows cannot use a local copy of Seedbed; README.md explains the alternatives",
             text::quoted(&source)
         ),
-        (Workspace::Own, Harness::Git(_) | Harness::Registry) => {
+        (Workspace::Own, Harness::Git { .. } | Harness::Registry) => {
             "the files in .github/workflows run for each pull request and every night, once the crate is on GitHub"
                 .to_owned()
         }
@@ -345,7 +346,7 @@ fn write_directory(place: &Path, contents: impl IntoIterator<Item = (PathBuf, Ve
 fn find_harness(args: &NewSystemArgs) -> Result<Harness> {
     if let Some(url) = &args.git {
         system::check_git_url(url)?;
-        return Ok(Harness::Git(url.clone()));
+        return Ok(Harness::Git { url: url.clone(), commit: None });
     }
     let Some(directory) = &args.source else {
         let help = "specify a clone of Seedbed with --source DIR, or its repository with --git URL";

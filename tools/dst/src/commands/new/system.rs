@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
+use super::origin::Origin;
 use crate::base::exit::BadInput;
 use crate::base::files;
 
@@ -49,8 +50,8 @@ impl Workspace {
 pub(crate) enum Harness {
     /// A directory of the host.
     Directory(String),
-    /// The URL of a git repository.
-    Git(String),
+    /// A git repository. Without a commit, it is the latest one.
+    Git { url: String, commit: Option<String> },
     /// The published packages of this version.
     Registry,
 }
@@ -59,19 +60,34 @@ impl Harness {
     /// The source that belongs to this program: the clone in which it runs, was built or was started by Cargo, or the
     /// copy in its release archive. The search happens at run time, so that no path is compiled into the program.
     ///
-    /// Without such a source, this is the registry, or `None` if Seedbed is not published.
+    /// Without such a source, this is [where it was installed from](Harness::of_installation).
     pub(crate) fn of_this_program() -> Option<Harness> {
         let manifest_directory = env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
         let starts = [env::current_dir().ok(), env::current_exe().ok(), manifest_directory];
-        let ancestors = starts.iter().flatten().flat_map(|start| start.ancestors());
-        let mut candidates = ancestors.flat_map(|directory| [directory.join("share/seedbed/source"), directory.into()]);
-        let registry = Harness::is_published().then_some(Harness::Registry);
-        candidates.find_map(|directory| Harness::in_directory(&directory)).or(registry)
+        starts.iter().flatten().find_map(|start| Harness::around(start)).or_else(Harness::of_installation)
     }
 
-    /// Whether Seedbed has a public address, and thus packages in the registry.
-    pub(super) fn is_published() -> bool {
-        option_env!("CARGO_PKG_REPOSITORY").is_some_and(|address| !address.is_empty())
+    /// The source from which Cargo has installed this program. If that is unknown or gone, it is
+    /// [the published one](Harness::published).
+    pub(super) fn of_installation() -> Option<Harness> {
+        let installed = Origin::of_this_program().and_then(|origin| match origin {
+            Origin::Path(package) => Harness::around(&package),
+            Origin::Git { url, commit } => Some(Harness::Git { url, commit: Some(commit) }),
+            Origin::Registry => Some(Harness::Registry),
+        });
+        installed.or_else(Harness::published)
+    }
+
+    /// The registry, if Seedbed has a public address, and thus packages there.
+    pub(super) fn published() -> Option<Harness> {
+        option_env!("CARGO_PKG_REPOSITORY").filter(|address| !address.is_empty()).map(|_| Harness::Registry)
+    }
+
+    /// The source in the nearest clone or release archive that contains a path.
+    fn around(path: &Path) -> Option<Harness> {
+        let roots = path.ancestors();
+        let mut candidates = roots.flat_map(|directory| [directory.join("share/seedbed/source"), directory.into()]);
+        candidates.find_map(|directory| Harness::in_directory(&directory))
     }
 
     /// Returns `None` unless the directory is the root of Seedbed's source.
@@ -108,10 +124,14 @@ impl Harness {
             let (member, rest) = part.split_once('"').expect("the path ends");
             let (key, value) = match self {
                 Harness::Directory(directory) => ("path", format!("{directory}{member}")),
-                Harness::Git(url) => ("git", url.clone()),
+                Harness::Git { url, .. } => ("git", url.clone()),
                 Harness::Registry => ("version", env!("CARGO_PKG_VERSION").to_owned()),
             };
-            text += &format!("{key} = {}{rest}", toml::Value::String(value));
+            text += &format!("{key} = {}", toml::Value::String(value));
+            if let Harness::Git { commit: Some(commit), .. } = self {
+                text += &format!(", rev = {}", toml::Value::String(commit.clone()));
+            }
+            text += rest;
         }
         text
     }

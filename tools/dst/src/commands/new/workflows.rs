@@ -39,7 +39,8 @@ const TESTS: &str = "$TESTS";
 /// `dst new workflows`
 #[derive(Debug, Args)]
 pub(crate) struct NewWorkflowsArgs {
-    /// The git repository to install Seedbed from; required, because Seedbed is not published
+    /// The git repository to install Seedbed from [default: the git commit or packages that this program was installed
+    /// from]
     #[arg(long, value_name = "URL")]
     pub git: Option<String>,
     /// Run the Rust or Go tests with `dst test`, including cluster tests [default: on if there is no `scenarios`
@@ -113,10 +114,15 @@ fn check_scenarios(registry: &Registry<'_>) -> Result<()> {
 
 /// The options of `cargo install` that select the source of `dst`.
 fn install_options(args: &NewWorkflowsArgs) -> Result<String> {
-    match &args.git {
-        Some(url) => system::check_git_url(url).map(|()| format!("--git {url}")),
-        None if Harness::is_published() => Ok(format!("--version {}", env!("CARGO_PKG_VERSION"))),
-        None => Err(BadInput::error(
+    if let Some(url) = &args.git {
+        return system::check_git_url(url).map(|()| format!("--git {url}"));
+    }
+    // The runners do not have the directories of this host.
+    let remote = Harness::of_installation().filter(|source| !matches!(source, Harness::Directory(_)));
+    match remote.or_else(Harness::published) {
+        Some(Harness::Git { url, commit: Some(commit) }) => Ok(format!("--git {url} --rev {commit}")),
+        Some(Harness::Registry) => Ok(format!("--version {}", env!("CARGO_PKG_VERSION"))),
+        _ => Err(BadInput::error(
             "GitHub's runners cannot install this version of dst, because it is not published",
             "specify a git repository of Seedbed with --git URL",
         )),

@@ -54,7 +54,7 @@ impl<'a> Checkpoints<'a> {
     /// The totals, with their cost so far and the probes that have never held.
     pub(super) fn current(&self, totals: &Totals) -> Totals {
         let held = totals.sometimes.sums();
-        let mut never = probes::never(&held, self.local.subjects, &self.local.registry.names().collect());
+        let mut never = probes::never(&held, self.local.subjects, &self.local.registry.names_with_omitted());
         never.extend(totals.never.iter().cloned());
         Totals { cost: self.meter.read(), never, ..totals.clone() }
     }
