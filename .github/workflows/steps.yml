@@ -87,6 +87,7 @@ jobs:
           - real_systems
           - template
           - package
+          - installations
           - msrv
           - archive
           - installed
