@@ -1,8 +1,8 @@
 //! Serialization with serde and bincode 1.3, using fixed-size little-endian integers.
 //!
 //! Values that are sent over the simulated network or written to a simulated disk are encoded by this module, so the
-//! format is defined in one place. Decoding is strict. A length prefix that claims more than [`LIMIT`] bytes causes an
-//! error before any memory is allocated, and trailing bytes also cause an error.
+//! format is defined in one place. Decoding is strict: more than [`LIMIT`] bytes are an error, and so are trailing
+//! bytes. A length prefix that claims more than the input has is an error too, and allocates at most 1 MiB.
 
 mod chunks;
 
@@ -47,12 +47,12 @@ pub fn encode_into<T: Serialize + ?Sized>(out: &mut Vec<u8>, value: &T) -> Resul
 fn end_encoding(out: &mut Vec<u8>, start: usize, result: bincode::Result<()>) -> Result<(), CodecError> {
     let len = out.len() - start;
     let problem = match result {
-        Err(error) => error.to_string(),
-        Ok(()) if len as u64 > LIMIT => format!("{len} bytes exceed the limit of {LIMIT}"),
+        Err(error) => CodecError(error.to_string()),
+        Ok(()) if len as u64 > LIMIT => exceeds_limit(len),
         Ok(()) => return Ok(()),
     };
     out.truncate(start);
-    Err(CodecError(problem))
+    Err(problem)
 }
 
 /// Returns the encoding of `value`.
@@ -103,9 +103,22 @@ pub(crate) fn with_scratch(
     Ok(bytes)
 }
 
-/// Decodes a value. Trailing bytes are an error.
+/// Decodes a value. Trailing bytes are an error, and so are more than [`LIMIT`] bytes.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    options().with_limit(LIMIT).deserialize(bytes).map_err(|error| CodecError(error.to_string()))
+    // bincode ignores its own limit when it reads a slice.
+    if bytes.len() as u64 > LIMIT {
+        return Err(exceeds_limit(bytes.len()));
+    }
+    decode_any_length(bytes)
+}
+
+fn decode_any_length<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    options().deserialize(bytes).map_err(|error| CodecError(error.to_string()))
+}
+
+#[cold]
+fn exceeds_limit(len: usize) -> CodecError {
+    CodecError(format!("{len} bytes exceed the limit of {LIMIT}"))
 }
 
 #[cfg(test)]
@@ -140,6 +153,14 @@ mod tests {
         let mut bytes = vec![2, 0, 0, 0];
         bytes.extend_from_slice(&u64::MAX.to_le_bytes());
         assert!(decode::<Message>(&bytes).is_err());
+    }
+
+    #[test]
+    fn only_chunks_are_decoded_beyond_the_limit() {
+        let encoding = |len: u64| [&(len - 8).to_le_bytes()[..], &vec![b'x'; len as usize - 8]].concat();
+        assert!(decode::<String>(&encoding(LIMIT)).is_ok());
+        assert!(decode::<String>(&encoding(LIMIT + 1)).is_err());
+        assert!(decode_chunks::<String>(vec![encoding(LIMIT + 1)]).is_ok());
     }
 
     #[test]

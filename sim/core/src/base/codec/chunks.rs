@@ -100,7 +100,7 @@ impl<'a, T: Serialize + ?Sized> Chunks<'a, T> {
 /// Fails if the chunks are not the encoding of a `T`, or if there are trailing bytes.
 pub fn decode_chunks<T: DeserializeOwned>(chunks: Vec<Vec<u8>>) -> Result<T, CodecError> {
     if let [whole] = &*chunks {
-        return super::decode(whole);
+        return super::decode_any_length(whole);
     }
     let len = chunks.iter().map(Vec::len).sum::<usize>() as u64;
     let mut unread = ChunkReader { chunks: chunks.into(), used: 0 };
