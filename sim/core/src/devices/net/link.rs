@@ -20,8 +20,8 @@ pub struct LinkConfig {
     /// A [`Simulation`](crate::driver::simulation::Simulation) has no zones, and ignores this setting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cross_zone_latency: Option<Latency>,
-    /// The probability, from 0 to 1, that a datagram is lost. This also stands for corruption, since the receiver
-    /// drops a datagram with a wrong checksum.
+    /// The probability, from 0 to 1, that a packet is lost. A program's UDP datagram is lost if any of its fragments
+    /// is. This also stands for corruption, since the receiver drops a packet with a wrong checksum.
     pub loss: f64,
     /// The probability, from 0 to 1, that a datagram arrives twice. The latency of the second copy is drawn separately.
     pub duplicate: f64,
@@ -134,7 +134,7 @@ pub struct LinkPatch {
     /// The latency of a datagram.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<Latency>,
-    /// The probability, from 0 to 1, that a datagram is lost.
+    /// The probability, from 0 to 1, that a packet is lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<f64>,
     /// The probability, from 0 to 1, that a datagram arrives twice.
@@ -331,9 +331,9 @@ impl Link {
         Some((takes, wait))
     }
 
-    /// Draws the decisions about the next datagram.
+    /// Draws the decisions about the next datagram, which is lost if any of its `fragments` is.
     #[inline]
-    pub(crate) fn next_fate(&mut self) -> Fate {
+    pub(crate) fn next_fate(&mut self, fragments: usize) -> Fate {
         self.sent += 1;
         let i = self.sent;
         let draw = |slot: u64| self.key.draw(i, slot);
@@ -342,8 +342,10 @@ impl Link {
         if reordered {
             latency += draw(2).below(self.effective.reorder_by.nanos());
         }
+        // The first fragment has slot 3, and the others have the slots after the last one below.
+        let is_lost = |fragment: u64| draw(8 + fragment).chance(self.loss);
         Fate {
-            lost: !self.loss.is_zero() && draw(3).chance(self.loss),
+            lost: !self.loss.is_zero() && (draw(3).chance(self.loss) || (1..fragments as u64).any(is_lost)),
             latency,
             reordered,
             duplicate: (!self.duplicate.is_zero() && draw(6).chance(self.duplicate))
@@ -368,8 +370,8 @@ mod tests {
         let mut lost = 0;
         let mut duplicated = 0;
         for _ in 0..1_000 {
-            let plain = a.next_fate();
-            let faulty = b.next_fate();
+            let plain = a.next_fate(1);
+            let faulty = b.next_fate(1);
             assert_eq!((plain.latency, plain.order), (faulty.latency, faulty.order));
             lost += u32::from(faulty.lost);
             duplicated += u32::from(faulty.duplicate.is_some());

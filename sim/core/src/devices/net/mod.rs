@@ -367,7 +367,7 @@ impl Net {
             return Ok(());
         }
         let link = self.link(message.from.node, message.to.node);
-        let fate = link.next_fate();
+        let fate = link.next_fate(mtu::fragments(&message));
         message.severed = link.severed;
         if link.cut > 0 {
             return Err((message, Loss::Partition));

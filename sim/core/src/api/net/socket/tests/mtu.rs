@@ -1,4 +1,5 @@
-//! A link that loses only large packets. These expectations follow from RFC 2923, and were not measured.
+//! Fragments, and a link that loses only large packets. These expectations follow from RFC 791 and RFC 2923, and were
+//! not measured.
 
 use libc::ETIMEDOUT;
 
@@ -26,6 +27,35 @@ fn a_datagram_arrives_only_if_it_fits_with_its_headers() {
             assert_eq!([receiver.read(), receiver.read()], [expected; 2]);
         }
         assert_eq!(rig.sim.effect("net.too_large"), 4);
+    });
+}
+
+#[test]
+fn only_a_datagram_of_a_program_is_lost_with_any_of_its_fragments() {
+    rig(|rig| {
+        let set = LinkPatch { loss: Some(0.1), ..LinkPatch::default() };
+        let _lossy = rig.sim.inject(Fault::Link { from: vec![A], to: vec![B], set });
+        let sender = rig.socket(A, Protocol::Udp);
+        let receiver = rig.socket(B, Protocol::Udp);
+        receiver.bind(at(B, 7)).unwrap();
+        let arrivals = |send: &dyn Fn()| {
+            let arrives = |_: &u32| {
+                send();
+                rig.settle();
+                receiver.read() > 0
+            };
+            (0..400).filter(arrives).count()
+        };
+        // 1, 2 and 41 fragments arrive with the probabilities 0.9, 0.81 and 0.013.
+        for (len, expected) in [(1472, 343..378), (1473, 300..343), (60_000, 0..16)] {
+            let arrived = arrivals(&|| _ = sender.send(&vec![0; len], Some(at(B, 7))).unwrap());
+            assert!(expected.contains(&arrived), "{arrived} datagrams of {len} bytes");
+        }
+        let native = arrivals(&|| {
+            let _task = rig.sim.spawn(A, async { UdpSocket::bind(7).unwrap().send_to(vec![0; 60_000], B.port(7)) });
+            rig.settle();
+        });
+        assert!((343..378).contains(&native), "{native}");
     });
 }
 
