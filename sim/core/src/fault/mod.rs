@@ -185,8 +185,8 @@ pub enum Fault<N> {
         /// The settings to override.
         set: Box<DiskPatch>,
     },
-    /// Stalls the nodes' disks, so that no read, write or sync completes. The waiting operations complete when the
-    /// fault is undone.
+    /// Stalls the nodes' disks, so that no read, write, sync, or change of a name or a length completes. The waiting
+    /// operations complete when the fault is undone.
     DiskStall(N),
     /// Makes the next sync abort the file system's journal. After that, either all modifications fail with EROFS or all
     /// calls fail with EIO, depending on the file system. When the fault is undone, each node whose journal was aborted

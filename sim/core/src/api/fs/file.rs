@@ -294,12 +294,14 @@ impl File {
     /// does on Btrfs.
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
         self.access.may_truncate()?;
+        request::journal(&self.path).await;
         self.change("set_len", len..len, |content, stamp| content.set_len(len, stamp)).await
     }
 
     /// Reserves space for a range, as fallocate(2) does. Fails with ENOSPC unless all of it fits.
     #[doc(hidden)]
     pub async fn allocate(&self, range: Range<u64>, keep_size: bool) -> io::Result<()> {
+        request::journal(&self.path).await;
         self.change("allocate", range.clone(), |content, stamp| content.allocate(range, keep_size, stamp)).await
     }
 
@@ -310,6 +312,7 @@ impl File {
             content.punch(range.clone(), stamp);
             Ok(())
         };
+        request::journal(&self.path).await;
         self.change("punch", range.clone(), punch).await
     }
 

@@ -194,6 +194,9 @@ pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
 /// Creates a directory and its missing ancestors. Each entry is durable after a [`sync_dir`] of its parent.
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path::text(&path)?;
+    if !try_exists(path).await.unwrap_or(true) {
+        request::journal(path).await;
+    }
     let caller = on_disk(names::root).await;
     names::change("create_dir_all", path, "", |disk| disk.create_dir_all(path, &caller)).await
 }

@@ -1,5 +1,6 @@
 //! Directory operations on resolved paths, shared by native code and system calls.
 
+use std::borrow::Cow;
 use std::io;
 use std::path::Path;
 
@@ -27,6 +28,20 @@ pub(super) async fn find(path: impl AsRef<Path>, follow: Follow) -> io::Result<D
 pub(super) async fn stat(path: impl AsRef<Path>, follow: Follow) -> io::Result<Metadata> {
     let at = find(path, follow).await?;
     on_disk(|world| Ok(world.disk().namespace().metadata(at.found()?))).await
+}
+
+/// Waits for a stalled disk if a call `changes` something, and returns its name as it is then. A call that only finds
+/// that the name exists, or that it does not, needs no journal.
+pub(super) async fn after_stall(at: &Dentry, changes: bool) -> io::Result<Cow<'_, Dentry>> {
+    if changes && request::journal(&at.path).await { refresh(at).await.map(Cow::Owned) } else { Ok(Cow::Borrowed(at)) }
+}
+
+async fn refresh(at: &Dentry) -> io::Result<Dentry> {
+    on_disk(|world| world.disk().namespace().refresh(at)).await
+}
+
+pub(super) fn is_free(at: &Dentry) -> bool {
+    matches!(at.entry(), Ok(None))
 }
 
 /// Performs a directory operation, and records it.
@@ -62,11 +77,13 @@ async fn change_replacing(
 }
 
 pub async fn mkdir(at: &Dentry, mode: u32) -> io::Result<()> {
+    let at = &*after_stall(at, is_free(at)).await?;
     change("create_dir", &at.path, "", |disk| disk.create_dir(at, mode)).await
 }
 
 /// mknod(2). Returns the number of the new inode.
 pub async fn mknod(at: &Dentry, mode: u32) -> io::Result<u64> {
+    let at = &*after_stall(at, is_free(at)).await?;
     let mut number = 0;
     let create = |disk: &mut Disk| {
         number = disk.create_node(at, mode)?;
@@ -77,22 +94,33 @@ pub async fn mknod(at: &Dentry, mode: u32) -> io::Result<u64> {
 }
 
 pub async fn rmdir(at: &Dentry) -> io::Result<()> {
+    let at = &*after_stall(at, at.found().is_ok()).await?;
     change("remove_dir", &at.path, "", |disk| disk.remove_dir(at)).await
 }
 
 pub async fn unlink(at: &Dentry) -> io::Result<()> {
+    let at = &*after_stall(at, at.found().is_ok()).await?;
     change_replacing("remove", &at.path, "", Some(at), |disk| disk.remove_file(at)).await
 }
 
 pub async fn link(original: &Dentry, at: &Dentry) -> io::Result<()> {
+    let at = &*after_stall(at, is_free(at)).await?;
     change("link", &at.path, &original.path, |disk| disk.link(original, at)).await
 }
 
 pub async fn symlink(target: &str, at: &Dentry) -> io::Result<()> {
+    let at = &*after_stall(at, is_free(at)).await?;
     change("symlink", &at.path, target, |disk| disk.symlink(target, at)).await
 }
 
 pub async fn rename(from: &Dentry, to: &Dentry, how: Rename) -> io::Result<()> {
+    if from.found().is_ok() && request::journal(&from.path).await {
+        return rename_now(&refresh(from).await?, &refresh(to).await?, how).await;
+    }
+    rename_now(from, to, how).await
+}
+
+async fn rename_now(from: &Dentry, to: &Dentry, how: Rename) -> io::Result<()> {
     let is_mutated = |world: &World| how == Rename::Replace && world.mutations.is_on(Mutation::RenameInTwoSteps);
     let emptied = on_disk(|world| if is_mutated(world) { remove_target(world, from, to) } else { Ok(None) }).await?;
     let op = if how == Rename::Exchange { "exchange" } else { "rename" };

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use libc::{R_OK, W_OK};
 
-use super::{File, names, on_disk};
+use super::{File, names, on_disk, request};
 use crate::devices::disk::{Attributes, Dentry, Follow, os_error};
 use crate::trace::digest::hash_bytes;
 use crate::world::{DataChange, World};
@@ -108,9 +108,11 @@ impl OpenOptions {
     /// Opens a file as open(2) does, which takes any options. Without reading and writing it is `O_PATH`.
     #[doc(hidden)]
     pub async fn open_at(self, at: &Dentry, mode: u32) -> io::Result<File> {
+        let creates = self.create || self.create_new;
+        let changes = if names::is_free(at) { creates } else { self.truncate && !self.create_new };
+        let at = &*names::after_stall(at, changes).await?;
         let open = |world: &mut World| {
             let disk = world.disk();
-            let creates = self.create || self.create_new;
             disk.check_readable()?;
             if creates && at.is_name() && at.has_slash() {
                 return Err(os_error(libc::EISDIR));
@@ -147,6 +149,7 @@ impl OpenOptions {
     /// Creates a file without a name in a directory, as `O_TMPFILE` does.
     #[doc(hidden)]
     pub async fn open_unnamed(self, within: &Dentry, mode: u32, is_linkable: bool) -> io::Result<File> {
+        request::journal(&within.path).await;
         on_disk(|world| {
             let created = world.disk().create_unnamed(within, mode, is_linkable);
             let inode = created.inspect_err(|error| world.record_refusal("open", &within.path, error))?;

@@ -74,6 +74,32 @@ pub(super) async fn sync(path: &str, inode: Option<u64>, bytes: u64) -> Synced {
     })
 }
 
+/// Waits until the disk is not stalled, as a change of a name or a length does for the journal. Without a stall, such a
+/// change takes no time. Returns whether it has waited.
+pub(super) async fn journal(path: &str) -> bool {
+    let mut has_waited = false;
+    std::future::poll_fn(|cx| {
+        world::with(|world| {
+            if !world.kernel.current.alive {
+                return Poll::Pending;
+            }
+            let device = &mut world.disk().device;
+            if device.stalls == 0 {
+                return Poll::Ready(has_waited);
+            }
+            if !device.held_changes.iter().any(|waker| waker.will_wake(cx.waker())) {
+                device.held_changes.push(cx.waker().clone());
+            }
+            if !std::mem::replace(&mut has_waited, true) {
+                world.effects.disk_stalled += 1;
+                world.trace_disk_fault("a stall holds a change", path);
+            }
+            Poll::Pending
+        })
+    })
+    .await
+}
+
 /// Flips the bit that the draw selects.
 pub(super) fn flip(path: &str, bytes: &mut [u8], bit: Draw) {
     if !bytes.is_empty() {

@@ -146,6 +146,8 @@ pub struct Device {
     pub(super) busy_until: u64,
     /// The number of active stalls.
     pub stalls: u32,
+    /// The tasks that wait for the end of the stalls, to change a name or a length.
+    pub(crate) held_changes: Vec<Waker>,
     /// The number of active faults that fail the commits of the journal.
     pub aborts: u32,
     /// The `errno` of all changes since a commit has failed, until the next power loss.
@@ -231,6 +233,7 @@ impl Device {
             effective: base,
             busy_until: 0,
             stalls: 0,
+            held_changes: Vec::new(),
             aborts: 0,
             aborted: None,
             waiting: Map::new(),
@@ -419,7 +422,12 @@ impl Device {
     /// Undoes one stall. After the last stall, returns the wakers of all waiting operations.
     pub(crate) fn unstall(&mut self) -> Vec<Waker> {
         self.stalls -= 1;
-        if self.stalls == 0 { self.wakers() } else { Vec::new() }
+        if self.stalls > 0 {
+            return Vec::new();
+        }
+        let mut wakers = self.wakers();
+        wakers.append(&mut self.held_changes);
+        wakers
     }
 
     /// Whether a fault of this probability hits an operation.

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::fault::Fault;
-use seedbed::fs::{DiskConfig, DiskPatch, OpenOptions};
+use seedbed::fs::{self, DiskConfig, DiskPatch, OpenOptions};
 use seedbed::{Iops, Latency, NodeId, Rate, Sim, Simulation, Time, time};
 
 fn ms(n: u64) -> Duration {
@@ -188,6 +188,47 @@ fn stalls_hold_what_is_under_way_and_end_one_by_one() {
         drop(second);
     };
     assert_eq!(readers(3, DiskConfig::default(), stalled), [1_000, 1_000, 1_000]);
+}
+
+#[test]
+fn a_stall_holds_the_calls_that_change_a_name_or_a_length() {
+    let run = Simulation::builder().seed(1).build().unwrap().run(|sim| {
+        let node = sim.node("a", || async {});
+        let prepare = sim.spawn(node, async {
+            fs::create_dir("empty").await.unwrap();
+            for name in ["old", "doomed", "contested"] {
+                fs::write(name, b"text").await.unwrap();
+            }
+            fs::File::create("open").await.unwrap()
+        });
+        let file = sim.wait(prepare, ms(1_000)).unwrap();
+
+        let stall = sim.inject(Fault::DiskStall(a()));
+        let changes = [
+            sim.spawn(node, fs::rename("old", "new")),
+            sim.spawn(node, fs::remove_file("doomed")),
+            sim.spawn(node, fs::create_dir_all("deep/er")),
+            sim.spawn(node, fs::remove_dir("empty")),
+            sim.spawn(node, fs::symlink("new", "link")),
+            sim.spawn(node, async { fs::File::create("created").await.map(drop) }),
+            sim.spawn(node, async move { file.set_len(9).await }),
+        ];
+        let rivals = [(); 2].map(|()| sim.spawn(node, fs::remove_file("contested")));
+        let lookups = sim.spawn(node, async {
+            assert!(fs::remove_file("absent").await.is_err() && fs::create_dir("empty").await.is_err());
+            fs::create_dir_all("empty").await.unwrap();
+            fs::File::open("old").await.unwrap();
+        });
+        sim.wait(lookups, ms(10)).unwrap();
+        sim.run_for(ms(500));
+        assert_eq!(sim.effect("disk.stalled"), 9);
+
+        drop(stall);
+        changes.into_iter().for_each(|change| sim.wait(change, ms(10)).unwrap().unwrap());
+        rivals.map(|rival| sim.wait(rival, ms(10)).unwrap().is_ok())
+    });
+    let [first, second] = run.unwrap().value;
+    assert_ne!(first, second, "only one call finds the name after the stall");
 }
 
 #[test]

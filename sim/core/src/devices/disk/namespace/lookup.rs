@@ -153,6 +153,15 @@ impl Namespace {
         }
     }
 
+    /// Looks a name up again in its directory, after a wait in which other calls may have changed it.
+    pub(crate) fn refresh(&self, at: &Dentry) -> io::Result<Dentry> {
+        if !at.is_name() {
+            return Ok(at.clone());
+        }
+        self.path_of(at.dir).ok_or_else(|| os_error(libc::ENOENT))?;
+        Ok(Dentry { entry: self.dirs[&at.dir].cached.get(&*at.name).cloned(), ..at.clone() })
+    }
+
     /// The path of a directory; `None` if it was removed.
     pub fn path_of(&self, mut dir: DirNo) -> Option<String> {
         let mut names = Vec::new();
