@@ -25,7 +25,7 @@ impl Judged<'_> {
             return Some(problem);
         }
 
-        let Failure { kind, signature, explanation, .. } = self.failures.first()?;
+        let Failure { kind, signature, explanation, mentions, .. } = self.failures.first()?;
         let is_of_program =
             matches!(kind, FailureKind::Program { .. } | FailureKind::ProgramDeadlock { .. } | FailureKind::NotReady);
         if !is_of_program || !self.has_server() || self.have_servers_started() {
@@ -40,7 +40,10 @@ impl Judged<'_> {
             help.push("a node does not see the files of your project; supply them with `files` in its role".to_owned());
         }
         help.push("`dst replay --kind log` shows all its output, and `--kind syscall` its system calls".to_owned());
-        Some(Diagnostic::error(title).key("roles").help(help.join("\n")))
+        let nodes = self.ended.prepared.instance.nodes();
+        let failed = nodes.iter().find(|node| mentions.nodes.first() == Some(&node.name));
+        let key = failed.map_or("roles".to_owned(), |node| format!("roles.{}", node.role));
+        Some(Diagnostic::error(title).key(key).help(help.join("\n")))
     }
 
     /// Whether the scenario itself has a server. The nodes that a cluster test adds do not count.

@@ -67,8 +67,8 @@ pub(crate) use seedbed_core::world::RoleMain;
 pub use selectors::{KeyedSelector, KeyedSelectorInfo, Selector};
 pub(crate) use selectors::{NamedSelector, Query};
 pub use setup::{
-    fail_as_not_ready, mask_secrets, note_hint, per_run_params, refuse, run_on, setup_time_left, skip_smoke_test,
-    time_out_setup,
+    fail_as_not_ready, mask_secrets, note_hint, per_run_params, refuse, report_not_ready, run_on, setup_time_left,
+    skip_smoke_test, time_out_setup,
 };
 pub use shared::PerGroup;
 pub(crate) use shared::Protections;

@@ -89,6 +89,14 @@ pub fn fail_as_not_ready(explanation: String) {
     world::with(|world| world.fail(Failure::new(FailureKind::NotReady, world.kernel.now, explanation)));
 }
 
+/// Like [`fail_as_not_ready`], if the server is another node than the running one.
+#[doc(hidden)]
+pub fn report_not_ready(server: &str, explanation: String) {
+    let mut failure = Failure::new(FailureKind::NotReady, world::now(), explanation);
+    failure.mentions.add_node(server);
+    world::with(|world| world.fail(failure));
+}
+
 /// Like [`fail_as_not_ready`], for a step of the setup that has not succeeded in time. If that happens with each of the
 /// first five seeds, `problem` is the scenario error.
 pub fn time_out_setup(mut problem: Diagnostic) {

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::scenario::Diagnostic;
-use seedbed::system::{fail_as_not_ready, refuse};
+use seedbed::system::{refuse, report_not_ready};
 use seedbed::{Time, time};
 
 use super::{MORE_TIME, init};
@@ -44,7 +44,8 @@ pub(super) async fn wait_for_servers(params: &Params) -> bool {
         };
         if time::timeout_at(deadline, wait).await.is_err() {
             let help = format!("{}\n  {MORE_TIME}", params.last_output(node));
-            fail_as_not_ready(format!("at the end of the setup phase, {} {last_reason}\n  {help}", node.name));
+            let name = &node.name;
+            report_not_ready(name, format!("at the end of the setup phase, {name} {last_reason}\n  {help}"));
             return false;
         }
     }
