@@ -122,13 +122,15 @@ fn find(directory: &str, source: &Path, package: &Path) -> std::result::Result<(
     ))
 }
 
+/// Lists the files that get tests of their own. `other_scenarios` runs the rest, such as those in linked directories.
 fn walk(directory: &Path, below: &Path, files: &mut BTreeSet<String>) -> io::Result<()> {
     for entry in fs::read_dir(directory.join(below))? {
         let entry = entry?;
         let file = below.join(entry.file_name());
+        let has_extension = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"));
         if entry.file_type()?.is_dir() {
             walk(directory, &file, files)?;
-        } else if file.extension().is_some_and(|extension| extension == "toml") && entry.path().is_file() {
+        } else if has_extension && entry.path().is_file() {
             files.insert(file.display().to_string());
         }
     }

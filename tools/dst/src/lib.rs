@@ -87,8 +87,8 @@ use std::process::ExitCode;
 use seedbed::DynSystem;
 
 pub use base::build::set_commit;
+pub use base::command_line::disable_alias;
 pub use base::exit::Exit;
-pub use base::text::disable_alias;
 pub use catalog::presets::presets;
 pub use catalog::programs::{delegate_programs, plug_in};
 pub use catalog::registry::set_omitted_systems;

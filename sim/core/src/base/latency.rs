@@ -42,6 +42,23 @@ pub enum Latency {
 }
 
 impl Latency {
+    /// The same distribution, with [approximate](Time::approximate) times.
+    pub(crate) fn approximate(self) -> Latency {
+        match self {
+            Latency::Constant(time) => Latency::Constant(time.approximate()),
+            Latency::Uniform(min, max) => Latency::Uniform(min.approximate(), max.approximate()),
+            Latency::Exponential { min, mean } => {
+                Latency::Exponential { min: min.approximate(), mean: mean.approximate() }
+            }
+            Latency::LogNormal { median, p99 } => {
+                Latency::LogNormal { median: median.approximate(), p99: p99.approximate() }
+            }
+            Latency::Bimodal { fast, slow, slow_chance } => {
+                Latency::Bimodal { fast: fast.approximate(), slow: slow.approximate(), slow_chance }
+            }
+        }
+    }
+
     /// Samples the distribution, in nanoseconds.
     #[inline]
     pub(crate) fn sample(&self, draw: Draw) -> u64 {

@@ -13,6 +13,7 @@
 //! | `phase` | the parts of a run |
 //! | `schema` | JSON schemas of `units`, for editors |
 //! | `diagnostic` | an error or a warning about a scenario |
+//! | [`text_file`] | the one place where the bytes of a user's file become text |
 //! | `glob` | names with wildcards |
 //! | `failure` | the failures of a run, their kinds and their signatures |
 //! | `effects` | counters of the effects of faults |
@@ -50,6 +51,7 @@ mod schema;
 mod secrets;
 pub mod seed;
 pub(crate) mod slab;
+pub mod text_file;
 mod units;
 pub mod wait_queue;
 

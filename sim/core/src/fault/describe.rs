@@ -1,7 +1,7 @@
 //! Faults as text, for traces and reports.
 
 use super::{DirectoryWipe, Fault, InFlight, Leftover, Nemesis};
-use crate::base::NodeId;
+use crate::base::{Latency, NodeId, Time};
 use crate::trace::{self, FaultClass};
 use crate::world::{FaultedMessage, World};
 
@@ -54,7 +54,24 @@ pub(super) fn traced(world: &World, id: u32, fault: &Fault<Vec<NodeId>>) -> Box<
         is_instant: fault.is_momentary(),
         message: message.as_ref().and_then(|message| message.number),
         description: describe_with(world, fault, message.as_ref()),
+        brief: describe_with(world, &with_rounded_times(fault.clone()), message.as_ref()),
     })
+}
+
+/// A drawn duration has more digits than a reader needs.
+fn with_rounded_times(mut fault: Fault<Vec<NodeId>>) -> Fault<Vec<NodeId>> {
+    let round = |latency: &mut Option<Latency>| *latency = latency.map(Latency::approximate);
+    match &mut fault {
+        Fault::Clock { offset, .. } => *offset = offset.approximate(),
+        Fault::SlowCpu { poll, .. } => *poll = poll.approximate(),
+        Fault::Link { set, .. } => {
+            round(&mut set.latency);
+            set.reorder_by = set.reorder_by.map(Time::approximate);
+        }
+        Fault::Disk { set, .. } => [&mut set.read, &mut set.write, &mut set.sync].into_iter().for_each(round),
+        _ => {}
+    }
+    fault
 }
 
 impl<N> Fault<N> {

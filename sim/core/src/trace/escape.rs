@@ -1,9 +1,9 @@
 //! Makes text from code under test harmless to terminals, the logs of CI, and XML.
 //!
-//! A harmful character is replaced by `\uXXXX`. Within a JSON or TOML string this escape denotes the same character, so
-//! output in these formats keeps its meaning.
+//! A harmful character is replaced by `\uXXXX`. Within a JSON string this escape denotes the same character, so JSON
+//! keeps its meaning. A word of a command is [quoted](for_shell) so that it has no such character.
 //!
-//! Only the commands use this module. It is here because they are compiled without optimisation, and it scans every
+//! The simulator does not use this module. It is here because they are compiled without optimisation, and it scans every
 //! byte of a trace.
 
 use std::fmt::Write;
@@ -61,6 +61,36 @@ pub fn for_terminal(text: &str, colors: Colors) -> String {
     escaped
 }
 
+/// Quotes a word for the shell, if necessary. The result has nothing that [`for_terminal`] or [`for_file`] would change,
+/// so a command can be copied from wherever it is shown.
+///
+/// A control character is written as `$'\t'` or `$'\033'`, which Bash, Zsh and POSIX.1-2024 know.
+pub fn for_shell(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./=:@%+,".contains(c);
+    // Zsh expands a leading `=`.
+    if !word.is_empty() && !word.starts_with('=') && word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    let mut quoted = String::from("'");
+    for c in word.chars() {
+        match c {
+            '\'' => quoted += r"'\''",
+            '\t' => quoted += r"'$'\t''",
+            '\n' => quoted += r"'$'\n''",
+            _ if c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}') => {
+                quoted += "'$'";
+                c.encode_utf8(&mut [0; 4]).bytes().for_each(|byte| _ = write!(quoted, "\\{byte:03o}"));
+                quoted += "''";
+            }
+            // Empty quotes split `##[` for GitHub, `[[ATTACHMENT|` for Jenkins and GitLab, and a fence for Markdown.
+            '[' if quoted.ends_with("##") || quoted.ends_with('[') => quoted += "''[",
+            '`' if quoted.ends_with('`') => quoted += "''`",
+            _ => quoted.push(c),
+        }
+    }
+    quoted + "'"
+}
+
 /// The length of the SGR sequence (ECMA-48, section 8.3.117) at the start of `text`, if there is one.
 fn color_len(text: &str) -> Option<usize> {
     let rest = text.strip_prefix("\x1b[")?.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
@@ -87,6 +117,20 @@ mod tests {
             assert_eq!(for_terminal(text, Colors::Keep), escaped);
         }
         assert_eq!(for_file("\x1b[31ma\x1b[0m\tb\r\n"), "a b\n");
+    }
+
+    #[test]
+    fn a_word_for_the_shell_needs_no_other_escape() {
+        for (word, quoted) in [
+            ("scenarios/a_b-1.toml", "scenarios/a_b-1.toml"),
+            ("my file's.toml", r"'my file'\''s.toml'"),
+            ("", "''"),
+            ("a\tb\x1b\u{85}", r"'a'$'\t''b'$'\033'''$'\302\205'''"),
+            ("##[1]", "'##''[1]'"),
+        ] {
+            assert_eq!(for_shell(word), quoted);
+            assert_eq!(for_file(quoted), quoted);
+        }
     }
 
     #[test]

@@ -131,6 +131,8 @@ pub struct Fault {
     pub message: Option<u64>,
     /// The fault with its arguments, such as `crash server-0`.
     pub description: String,
+    /// The description with the fault's durations rounded to three digits.
+    pub brief: String,
 }
 
 impl Fault {
@@ -178,8 +180,9 @@ pub struct Message {
     pub data: Option<Arc<Data>>,
     /// The reason why the message was lost, if it was.
     pub lost: Option<String>,
-    /// The bytes of a sent message, without the TCP header. They are recorded only with
-    /// [`Recorder::with_payloads`](super::Recorder::with_payloads).
+    /// The bytes of a sent message, without the TCP header. They are recorded with
+    /// [`Recorder::with_payloads`](super::Recorder::with_payloads), and those of a TCP segment also with
+    /// [`Recorder::with_causes`](super::Recorder::with_causes).
     pub payload: Vec<u8>,
     /// The header, if the message is a TCP segment.
     pub segment: Option<Segment>,
@@ -292,7 +295,10 @@ impl Payload {
             _ => {}
         };
         match self {
-            Payload::Fault(fault) | Payload::Undo(fault) => secrets.mask(&mut fault.description),
+            Payload::Fault(fault) | Payload::Undo(fault) => {
+                secrets.mask(&mut fault.description);
+                secrets.mask(&mut fault.brief);
+            }
             Payload::DiskFault { description, .. } => secrets.mask(description),
             Payload::Unsynced(lost) => lost.paths_mut().into_iter().for_each(|path| secrets.mask(path)),
             Payload::Output { line, .. } => secrets.mask(line),

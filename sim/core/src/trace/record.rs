@@ -233,8 +233,10 @@ impl Recorder {
     }
 
     /// Whether a record of this kind has the bytes of its message.
-    pub(crate) fn wants_bytes(&self, kind: Kind) -> bool {
-        (kind == Kind::Send && self.payloads) || (kind == Kind::Recv && self.received_payloads)
+    pub(crate) fn wants_bytes(&self, kind: Kind, is_segment: bool) -> bool {
+        // The segments of a connection mean little until they are joined.
+        let of_sendings = self.payloads || (is_segment && self.causes.is_some());
+        (kind == Kind::Send && of_sendings) || (kind == Kind::Recv && self.received_payloads)
     }
 
     /// Omits TCP segments that are only acknowledgements or probes. The remaining messages keep their numbers.

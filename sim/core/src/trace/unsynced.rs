@@ -49,25 +49,28 @@ impl Unsynced {
 
 /// `12 bytes of /log: no sync followed the write at 1.200000000s; never synced`
 impl Display for Unsynced {
+    /// A precision, as in `{:.3}`, is the number of decimal places of the times.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let places = f.precision().unwrap_or(9);
+        let stamp = |ns: u64| Stamp(ns).truncated(places);
         match self {
             Unsynced::Data { path, bytes, written_ns, synced_ns, failed_sync_ns, is_syncing } => {
                 let plural = if *bytes == 1 { "" } else { "s" };
                 write!(f, "{bytes} byte{plural} of {path}: ")?;
-                let written = Stamp(*written_ns);
+                let written = stamp(*written_ns);
                 let is_synced = *synced_ns >= Some(*written_ns);
                 match *failed_sync_ns {
                     _ if *is_syncing => write!(f, "written at {written}, and its sync had not completed")?,
                     // The file's last write need not be the one whose pages the failed sync has dropped.
                     Some(at) if is_synced || at >= *written_ns => {
-                        write!(f, "the sync at {} failed, and no later sync covered them", Stamp(at))?
+                        write!(f, "the sync at {} failed, and no later sync covered them", stamp(at))?
                     }
                     // A sync of a range leaves some data behind.
                     _ if is_synced => write!(f, "written at {written}, and not covered by a sync")?,
                     _ => write!(f, "no sync followed the write at {written}")?,
                 }
                 match synced_ns {
-                    Some(at) => write!(f, "; last synced at {}", Stamp(*at)),
+                    Some(at) => write!(f, "; last synced at {}", stamp(*at)),
                     None => f.write_str("; never synced"),
                 }
             }

@@ -218,7 +218,8 @@ impl World {
         let why = lost.as_ref().map_or(String::new(), |why| format!("{why}: "));
         let text = format!("#{number} {arrow} {}:{} {why}{content}", self.name_of(peer.node), peer.port);
 
-        let wants_bytes = self.kernel.recorder.as_ref().is_some_and(|recorder| recorder.wants_bytes(kind));
+        let wants_bytes =
+            self.kernel.recorder.as_ref().is_some_and(|recorder| recorder.wants_bytes(kind, packet == Packet::Tcp));
         let payload = if wants_bytes { payload.to_vec() } else { Vec::new() };
         let number = number.get().into();
         let message = trace::Message { number, from, to, name, content, data, lost, payload, segment };

@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use seedbed_core::base::{Diagnostic, NodeId};
+use seedbed_core::base::{Diagnostic, NodeId, text_file};
 use seedbed_core::real::Member;
 use serde::Deserialize;
 
@@ -76,7 +76,7 @@ pub(super) struct Defaults {
 
 impl<P> Cluster<P> {
     pub(super) fn read_text(path: &Path) -> Result<String, Error> {
-        fs::read_to_string(path).map_err(|error| {
+        fs::read(path).and_then(|bytes| Ok(text_file::decode(&bytes)?)).map_err(|error| {
             let help = "create a cluster with the command `init`, or name another file with --cluster";
             Error::bad_input(format!("cannot read the cluster file `{}`: {error}", path.display()), help)
         })

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use seedbed_core::base::text_file::{self, NotText};
 use toml::Spanned;
 
 use super::error::{Diagnostic, suggest};
@@ -14,6 +15,8 @@ use super::replay::Replay;
 use super::source::{self, Source, SpanOrigin};
 use super::{known, merge, paths, translate};
 use crate::document::{self, Table, Value};
+
+type Decoder = fn(&[u8]) -> std::result::Result<String, NotText>;
 
 /// The scenarios that `extends` can name without a path, and the files that they include, by their relative paths. The
 /// preset `etcd` is the file `etcd.toml`.
@@ -116,7 +119,7 @@ impl Composer<'_> {
 
         // The spans of the base begin after those of all earlier files, so that a span also identifies its file.
         let offset = source::offset_after(&self.files);
-        let base_file = self.read(&base_path, name)?;
+        let base_file = self.read(&base_path, name, text_file::decode)?;
         let (base, problems) = translate::parse(base_file.text(), offset);
         if !problems.is_empty() {
             return Err(problems);
@@ -161,7 +164,7 @@ impl Composer<'_> {
                 && let Some(file) = value.get_ref().as_str()
             {
                 let path = if file.starts_with(Presets::DIRECTORY) { file.into() } else { directory.join(file) };
-                let included = self.read(&path, value)?;
+                let included = self.read(&path, value, text_file::verbatim)?;
                 let text = Value::String(included.text().to_owned());
                 *value.get_mut() = Value::Array(vec![value.clone(), Spanned::new(value.span(), text)]);
             } else if key == "settings"
@@ -179,10 +182,10 @@ impl Composer<'_> {
     }
 
     /// Reads the file that the string `name` refers to.
-    fn read(&mut self, path: &Path, name: &Spanned<Value>) -> Result<Source> {
+    fn read(&mut self, path: &Path, name: &Spanned<Value>, decode: Decoder) -> Result<Source> {
         let text = match path.strip_prefix(Presets::DIRECTORY) {
             Ok(path) => self.presets.0.get(path).map(|text| (*text).to_owned()).ok_or(io::ErrorKind::NotFound.into()),
-            Err(_) => source::read_regular(&self.home.join(path)),
+            Err(_) => source::read_regular(&self.home.join(path)).and_then(|bytes| Ok(decode(&bytes)?)),
         };
         let text = text.map_err(|error| {
             let problem = Diagnostic::error(format!("cannot read `{}`: {error}", path.display())).at(name.span());

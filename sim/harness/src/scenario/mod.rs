@@ -11,6 +11,7 @@ mod check;
 mod compose;
 pub(crate) mod conditions;
 pub(crate) mod counters;
+mod discover;
 mod draw;
 mod entries;
 mod error;
@@ -57,6 +58,8 @@ pub use compose::Presets;
 pub use counters::{
     CRASH_POINTS, STATES_COMPLETE, STATES_CUT, STATES_ENUMERATED, STATES_OPENED, is_minimum_a_guarantee,
 };
+#[doc(hidden)]
+pub use discover::files_below;
 pub(crate) use draw::setup_seed;
 pub use error::{Place, ScenarioError, suggest, suggest_closest};
 #[doc(hidden)]

@@ -14,6 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use check::sort;
+use seedbed_core::base::text_file;
 use serde::{Deserialize, Serialize};
 
 use super::error::Diagnostic;
@@ -60,14 +61,13 @@ impl Source {
     /// Reads a scenario file. An unreadable file gives an empty text and a diagnostic.
     pub(super) fn read(path: &Path) -> (Source, Vec<Diagnostic>) {
         let name = path.display().to_string();
-        match read_text(path) {
-            Ok(text) => (Source::new(&name, &text), Vec::new()),
-            Err(error) => {
-                let problem = Diagnostic::error(format!("cannot read the scenario: {error}"))
-                    .help("give the path of a scenario file; `cargo dst list scenarios` lists them");
-                (Source::new(&name, ""), vec![problem])
-            }
-        }
+        let problem = match read_bytes(path).map(|bytes| text_file::decode(&bytes)) {
+            Ok(Ok(text)) => return (Source::new(&name, &text), Vec::new()),
+            Ok(Err(error)) => Diagnostic::error(format!("cannot read the scenario: {error}")),
+            Err(error) => Diagnostic::error(format!("cannot read the scenario: {error}"))
+                .help("give the path of a scenario file; `dst list scenarios` lists them"),
+        };
+        (Source::new(&name, ""), vec![problem])
     }
 
     /// The path of the file, as shown in errors.
@@ -146,17 +146,17 @@ pub(super) fn offset_after(files: &[Source]) -> usize {
 }
 
 /// Reads a file that a scenario names. Anything but a regular file, such as a pipe, might never open.
-pub(super) fn read_regular(path: &Path) -> io::Result<String> {
-    if path.metadata()?.is_file() { read_text(path) } else { Err(io::Error::other("it is not a regular file")) }
+pub(super) fn read_regular(path: &Path) -> io::Result<Vec<u8>> {
+    if path.metadata()?.is_file() { read_bytes(path) } else { Err(io::Error::other("it is not a regular file")) }
 }
 
 /// Reads at most [`MAX_MIB`], since the path may be that of a disk image or of a device without an end.
-fn read_text(path: &Path) -> io::Result<String> {
+fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     let limit = MAX_MIB << 20;
     let mut bytes = Vec::new();
     File::open(path)?.take(limit + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > limit {
         return Err(io::Error::other(format!("expected at most {MAX_MIB} MiB, found more")));
     }
-    String::from_utf8(bytes).map_err(io::Error::other)
+    Ok(bytes)
 }

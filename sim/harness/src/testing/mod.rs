@@ -32,6 +32,7 @@ use std::ops::RangeInclusive;
 
 use search::{Cause, FailedSeed};
 use seedbed_core::base::{Failure, Stamp};
+use seedbed_core::trace::escape::for_shell;
 use serde::{Deserialize, Serialize};
 use settings::Settings;
 
@@ -105,14 +106,14 @@ impl Test {
         }
         let ignored = if is_ignored { " --include-ignored" } else { "" };
         let exact = if self.is_exact() { " --exact" } else { "" };
-        let arguments = format!("{ignored}{exact} {}", quoted(&self.name));
+        let arguments = format!("{ignored}{exact} {}", for_shell(&self.name));
         let repeat = format!("\nrepeat:  DST_SEED={}", failed.seed);
 
         // With other options, Cargo may build another executable.
         if failed.cause == Cause::FailureOfThisExecutable
             && let Ok(executable) = std::env::current_exe()
         {
-            let executable = quoted(&executable.display().to_string());
+            let executable = for_shell(&executable.display().to_string());
             return format!(
                 "{repeat} {executable}{arguments}\nthe run depends on addresses, which a rebuild may change\n"
             );
@@ -127,13 +128,4 @@ impl Test {
 fn describe(failure: &Failure) -> String {
     let explanation = failure.explanation.trim_end().replace('\n', "\n  ");
     format!("{} at {}\n  {explanation}", failure.signature, Stamp(failure.at_ns))
-}
-
-/// Quotes a word for the shell, if necessary.
-fn quoted(word: &str) -> String {
-    if word.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:".contains(c)) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }

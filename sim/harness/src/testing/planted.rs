@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use seedbed_core::trace::escape::for_shell;
+
 use super::scenario::load;
 use super::search::{Cause, Search};
 use super::template::{Subject, serve_if_template};
-use super::{RunResult, Test, describe, quoted};
+use super::{RunResult, Test, describe};
 use crate::run::options::RunOptions;
 use crate::run::report::Report;
 use crate::run::{run, validate};
@@ -81,8 +83,8 @@ impl Test {
                 "NOT FOUND {name}: no seed of {file} below {within} breaks {}\n\
                  sweep:   cargo dst sweep {} --planted {}",
                 bug.breaks.join(" or "),
-                quoted(file),
-                quoted(name)
+                for_shell(file),
+                for_shell(name)
             )),
         }
     }

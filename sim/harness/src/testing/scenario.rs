@@ -1,18 +1,18 @@
 //! The test of a scenario file.
 
+use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
-use check::sort;
-use seedbed_core::base::Counters;
+use seedbed_core::base::{Counters, text_file};
+use seedbed_core::trace::escape::for_shell;
 
 use super::search::{Cause, FailedSeed, Search, Searched};
 use super::template::{Subject, serve_if_template};
-use super::{RunResult, Test, describe, quoted};
+use super::{RunResult, Test, describe};
 use crate::run::options::RunOptions;
 use crate::run::{run, validate};
-use crate::scenario::{Draft, Plan, Presets, Replay, Scenario, Source};
+use crate::scenario::{Draft, Plan, Presets, Replay, Scenario, Source, files_below};
 use crate::system::{DynSystem, Witness};
 use crate::tally::{Consequence, Expectations, Extent, Obligations, Shortfall, Tally, rated_failures};
 
@@ -38,7 +38,8 @@ impl Test {
     #[doc(hidden)]
     #[track_caller]
     pub fn other_scenarios(&self, systems: &[&dyn DynSystem], home: &Path, directory: &str, known: &[&str]) {
-        let files = files(&home.join(directory)).unwrap_or_else(|error| panic!("cannot read `{directory}`: {error}"));
+        let files = files_below(&home.join(directory), &|_| true);
+        let files = files.unwrap_or_else(|error| panic!("cannot read `{directory}`: {error}"));
         for file in files.iter().filter(|file| !known.iter().any(|known| Path::new(known) == *file)) {
             self.scenario(systems, home, &Path::new(directory).join(file).display().to_string());
         }
@@ -52,7 +53,8 @@ impl Test {
         if !home.join(corpus).is_dir() {
             return;
         }
-        let files = files(&home.join(corpus)).unwrap_or_else(|error| panic!("cannot read {corpus:?}: {error}"));
+        let files = files_below(&home.join(corpus), &|_| true);
+        let files = files.unwrap_or_else(|error| panic!("cannot read {corpus:?}: {error}"));
         for file in files.iter().map(|file| corpus.join(file)).filter(|file| !file.starts_with(directory)) {
             if is_regression_of(systems, &home.join(&file)) {
                 self.scenario(systems, home, &file.display().to_string());
@@ -118,7 +120,7 @@ impl Test {
     /// Formats the failure of a scenario, with the commands that investigate it.
     fn describe_failed_seed(&self, file: &str, failed: &FailedSeed, extent: Extent) -> String {
         let mut title = file.to_owned();
-        let mut arguments = quoted(file);
+        let mut arguments = for_shell(file);
         // A saved run has its seed in the file.
         if extent != Extent::OneRun {
             title += &format!(" with seed {}", failed.seed);
@@ -132,7 +134,7 @@ impl Test {
         }
         if failed.cause == Cause::FailureOfThisExecutable {
             text += "`dst` is another executable, and needs a seed of its own:\n";
-            return text + &format!("sweep:   cargo dst sweep {}", quoted(file));
+            return text + &format!("sweep:   cargo dst sweep {}", for_shell(file));
         }
         for command in ["replay", "shrink", "explain"] {
             let label = format!("{command}:");
@@ -151,7 +153,8 @@ fn is_regression_of(systems: &[&dyn DynSystem], file: &Path) -> bool {
 }
 
 pub(super) fn load(home: &Path, file: &str) -> Result<Scenario, String> {
-    let text = fs::read_to_string(home.join(file)).map_err(|error| format!("cannot read `{file}`: {error}"))?;
+    let text = fs::read(home.join(file)).and_then(|bytes| Ok(text_file::decode(&bytes)?));
+    let text = text.map_err(|error| format!("cannot read `{file}`: {error}"))?;
     let draft = Draft::compose(Source::new(file, &text), home, &Presets::default());
     Scenario::of(&draft).map_err(|error| error.to_string())
 }
@@ -211,23 +214,6 @@ impl Sums {
         }
         if lines.is_empty() { Ok(()) } else { Err(lines.join("\n")) }
     }
-}
-
-/// The scenario files below a directory, relative to it and sorted.
-fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        let name = PathBuf::from(entry.file_name());
-        let path = entry.path();
-        if entry.file_type()?.is_dir() {
-            found.extend(files(&path)?.iter().map(|file| name.join(file)));
-        } else if name.extension().is_some_and(|extension| extension == "toml") && path.is_file() {
-            found.push(name);
-        }
-    }
-    sort::ascending(&mut found);
-    Ok(found)
 }
 
 /// The directory of the package under test, which may have moved since it was built in `built_in`.

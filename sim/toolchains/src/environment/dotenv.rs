@@ -22,7 +22,7 @@ pub struct Error {
 /// Fails at the first malformed entry.
 pub fn parse(text: &str, outer: Lookup<'_>) -> Result<Variables, Error> {
     let mut variables = Variables::new();
-    let mut rest = text.trim_start_matches('\u{feff}').trim_start();
+    let mut rest = text.trim_start();
     while !rest.is_empty() {
         let line = || text[..text.len() - rest.len()].matches('\n').count() + 1;
         let after = parse_entry(rest, outer, &mut variables).map_err(|message| Error { line: line(), message })?;
@@ -33,7 +33,7 @@ pub fn parse(text: &str, outer: Lookup<'_>) -> Result<Variables, Error> {
 
 /// Reads a file with `format: raw`, in which a value is the rest of its line.
 pub fn parse_raw(text: &str, outer: Lookup<'_>) -> Variables {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim_start);
+    let lines = text.lines().map(str::trim_start);
     let entry = |line: &str| match line.split_once('=') {
         Some((name, value)) => Some((name.to_owned(), value.to_owned())),
         None => Some((line.to_owned(), outer(line)?)),
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn entries_have_the_values_that_compose_gives_them() {
         for (text, expected) in [
-            ("\u{feff}A=a b  \r\n", "a b"),
+            ("A=a b  \r\n", "a b"),
             ("# comment\n\n  export A = x", "x"),
             ("A: y z", "y z"),
             ("A=a#b #c", "a#b"),

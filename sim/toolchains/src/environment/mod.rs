@@ -11,7 +11,7 @@ use std::io;
 use std::path::Path;
 
 use schemars::JsonSchema;
-use seedbed_core::base::Diagnostic;
+use seedbed_core::base::{Diagnostic, text_file};
 use serde::{Deserialize, Serialize};
 
 use crate::test::variables;
@@ -55,8 +55,7 @@ impl EnvFile {
                 Diagnostic::error(format!("cannot read the variables in `{path}`: {error}")).help(help)
             })?,
         };
-        let text = String::from_utf8(bytes)
-            .map_err(|_| Diagnostic::error(format!("expected UTF-8 text in `{path}`")).help("save it as UTF-8"))?;
+        let text = text_file::decode(&bytes).map_err(|error| Diagnostic::error(format!("`{path}`: {error}")))?;
         if is_raw {
             return Ok(dotenv::parse_raw(&text, outer));
         }

@@ -4,8 +4,9 @@ use anyhow::{Context, Result};
 use seedbed::scenario::ScenarioFile;
 use seedbed::{Failure, Report};
 
+use crate::base::command_line::CommandLine;
 use crate::base::exit::BadInput;
-use crate::base::text;
+use crate::base::lines::Lines;
 use crate::exec::batch::Batch;
 use crate::exec::worker::capture::Capture;
 use crate::exec::worker::task::Task;
@@ -57,7 +58,7 @@ impl FailingRun {
             let title = format!("the run did not finish: {}: {why}", death.signature);
             return Err(BadInput::error(
                 title,
-                format!("its trace shows how far it got: {} --trace", task.named_replay_line(&report)),
+                Lines::from("its trace shows how far it got: ") + task.named_replay_line(&report).word("--trace"),
             ));
         }
 
@@ -74,16 +75,15 @@ impl FailingRun {
 ///
 /// If the run passes, is vacuous or has no verdict.
 pub(crate) fn failure(task: &Task<'_>, seed: u64, report: &Report) -> Result<Failure> {
-    let path = text::quoted(task.scenario.path());
-    let flags = text::planted_flags(&task.planted);
     let Some(failure) = report.failure.as_ref().or(report.declared.as_ref()) else {
         let title = format!("the run of seed {seed} passes, so there is no failure to analyse");
-        return Err(BadInput::error(title, format!("look for a seed that fails: cargo dst sweep {path}{flags}")));
+        let sweep = CommandLine::new("sweep", task.scenario.path()).planted(&task.planted);
+        return Err(BadInput::error(title, Lines::from("look for a seed that fails: ") + sweep));
     };
     // A counter below its expected minimum is inconclusive too, but such a run can still be analysed.
     if failure.kind.is_inconclusive() && failure.kind.counter().is_none() {
         let title = format!("the run of seed {seed} ends with `{}`, which is not a bug", failure.signature);
-        return Err(BadInput::error(title, format!("see why: {}", task.named_replay_line(report))));
+        return Err(BadInput::error(title, Lines::from("see why: ") + task.named_replay_line(report)));
     }
     Ok(failure.clone())
 }

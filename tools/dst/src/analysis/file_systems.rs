@@ -18,6 +18,7 @@ use seedbed::scenario::{STATES_COMPLETE, STATES_ENUMERATED};
 use seedbed::{Report, Reseed, Stamp, Stream};
 use serde::{Deserialize, Serialize};
 
+use crate::base::command_line::CommandLine;
 use crate::base::cpu;
 use crate::base::exit::BadScenarios;
 use crate::exec::batch::Batch;
@@ -86,7 +87,7 @@ pub(crate) struct Reruns {
     /// The runs that opened all their crash states.
     pub complete: u64,
     /// The command that replays the first run with the same failure.
-    pub replay: Option<String>,
+    pub replay: Option<CommandLine>,
 }
 
 impl Reruns {
@@ -287,10 +288,10 @@ impl Inquiry<'_> {
         Ok((results == runs.len()).then_some(found))
     }
 
-    fn replay_line(&self, Rerun { run, reseed }: Rerun, model: FileSystem, report: &Report) -> String {
-        let reseed = reseed.map(|it| format!(" --reseed-at {}:{} --only disk", Stamp(it.at_ns), it.number));
-        let line = self.tasks[run.scenario].named_replay_line(report);
-        format!("{line} --file-system {}{}", model.name(), reseed.unwrap_or_default())
+    fn replay_line(&self, Rerun { run, reseed }: Rerun, model: FileSystem, report: &Report) -> CommandLine {
+        let line = self.tasks[run.scenario].named_replay_line(report).flag("--file-system", model.name());
+        let Some(reseed) = reseed else { return line };
+        line.flag("--reseed-at", format!("{}:{}", Stamp(reseed.at_ns), reseed.number)).flag("--only", "disk")
     }
 }
 

@@ -16,7 +16,7 @@ use seedbed::{ListedPreemption, Outcome, Reseed, Time};
 
 use crate::analysis::failing::FailingRun;
 use crate::base::exit::BadInput;
-use crate::base::text;
+use crate::base::lines::Lines;
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::Run;
@@ -73,15 +73,15 @@ pub(crate) fn find<'a>(subject: &RunSubject<'a>, failing: &FailingRun, batch: &B
         _ => ControlFlow::Continue(()),
     })?;
     let Some(nth) = found else {
-        let explain = text::with_subcommand(&replay, "explain");
-        let help = format!("see when the failure became inevitable: {explain} --likelihood --text");
+        let explain = replay.with_subcommand("explain").words(["--likelihood", "--text"]);
+        let help = Lines::from("see when the failure became inevitable: ") + explain;
         return Err(BadInput::error(format!("none of {} similar runs passes", runs.len()), help));
     };
     // A frozen candidate is compared with the frozen original, because both lack the trace lines of refused faults.
     let original = Task::new(frozen, subject.loaded.entry.system, Vec::new());
     let nearest = candidates.swap_remove(nth);
     let task = if nearest.task.reseed.is_some() { subject.task() } else { original };
-    Ok((Side { name: replay, task, seed }, nearest))
+    Ok((Side { name: replay.to_string(), task, seed }, nearest))
 }
 
 /// A candidate that is an edited copy of the frozen run. `lacks` says what the edit has removed.
@@ -132,7 +132,7 @@ fn reseeded<'a>(subject: &RunSubject<'a>, failing: &FailingRun) -> Vec<(u64, Sid
     for earlier in LEAD_TIMES_US.map(|us| us * 1_000).into_iter().filter(|earlier| *earlier < failing.failure.at_ns) {
         let at_ns = failing.failure.at_ns - earlier;
         for number in 1..=TRIES {
-            let name = format!("{replay} --reseed-at {}:{number}", Time::from_nanos(at_ns));
+            let name = replay.clone().flag("--reseed-at", format!("{}:{number}", Time::from_nanos(at_ns))).to_string();
             let task = Task { reseed: Some((seed, Reseed { at_ns, number, only: None })), ..subject.task() };
             candidates.push((at_ns, Side { name, task, seed: number }));
         }

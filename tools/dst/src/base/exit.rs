@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use seedbed::Outcome;
 use seedbed::scenario::ScenarioError;
 
+use crate::base::lines::Lines;
 use crate::base::text;
 
 /// The exit code of a command. If several variants apply, the greatest takes precedence. They are declared in ascending
@@ -66,7 +67,7 @@ pub(crate) struct BadInput {
     /// The problem, in one line.
     pub title: String,
     /// The remedy.
-    pub help: String,
+    pub help: Lines,
 }
 
 /// Invalid scenario files.
@@ -75,7 +76,7 @@ pub(crate) struct BadScenarios(pub Vec<ScenarioError>);
 
 impl BadInput {
     /// An error with help.
-    pub(crate) fn error(title: impl Into<String>, help: impl Into<String>) -> anyhow::Error {
+    pub(crate) fn error(title: impl Into<String>, help: impl Into<Lines>) -> anyhow::Error {
         BadInput { title: title.into(), help: help.into() }.into()
     }
 }

@@ -6,6 +6,7 @@ use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use seedbed::text_file;
 use tempfile::{Builder, NamedTempFile};
 
 /// The most that is read from a pipe or a device, which may never end. It suffices for a million operations.
@@ -50,9 +51,9 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     std::fs::read(path)
 }
 
-/// As [`read`], for UTF-8 text.
+/// As [`read`], for text that the user may have saved with any editor.
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
-    String::from_utf8(read(path)?).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+    Ok(text_file::decode(&read(path)?)?)
 }
 
 /// Reads a pipe or a device to its end.

@@ -2,10 +2,12 @@
 //! build, the receiver of progress messages, sets of seeds, and small pieces of text.
 
 pub(crate) mod build;
+pub(crate) mod command_line;
 pub(crate) mod cpu;
 pub(crate) mod exit;
 pub(crate) mod files;
 pub(crate) mod format;
+pub(crate) mod lines;
 pub(crate) mod observer;
 pub(crate) mod output;
 pub(crate) mod seeds;

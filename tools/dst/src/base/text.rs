@@ -1,8 +1,6 @@
 //! Small pieces of text that several commands print.
 
-use std::env;
-use std::fmt::Display;
-use std::sync::{LazyLock, OnceLock};
+pub(crate) use seedbed::trace::escape::for_shell as quoted;
 
 /// The maximum width of a block of text. Files always use it, and a terminal does unless it is narrower.
 pub(crate) const WIDTH: usize = 110;
@@ -13,92 +11,6 @@ pub(crate) const EXCERPT_BYTES: usize = 4 << 10;
 /// Formats a duration in nanoseconds with three significant digits: `1.23ms`, `45.6s`.
 pub(crate) fn short(ns: u64) -> String {
     seedbed::Time::from_nanos(ns).rounded()
-}
-
-/// The path by which the user has started this program, if Cargo has no alias for it.
-static OWN_PATH: OnceLock<String> = OnceLock::new();
-
-/// Declares that this program is installed, so that the commands in its help and hints do not begin with `cargo dst`.
-///
-/// Call this function before [`main`](crate::main()) if you distribute a `dst` with systems of your own. A program
-/// without native systems need not call it.
-pub fn disable_alias() {
-    OWN_PATH.get_or_init(|| quoted(&env::args_os().next().unwrap_or_default().to_string_lossy()));
-}
-
-/// How the user starts this program: as `dst` if it is the one in `PATH`, and otherwise through Cargo's alias or, if
-/// there is none, by its path.
-pub(crate) fn dst() -> &'static str {
-    static IS_INSTALLED: LazyLock<bool> = LazyLock::new(|| {
-        let directories = env::var_os("PATH").unwrap_or_default();
-        let installed = env::split_paths(&directories).find_map(|directory| directory.join("dst").canonicalize().ok());
-        installed.is_some() && installed == env::current_exe().ok()
-    });
-    if *IS_INSTALLED { "dst" } else { OWN_PATH.get().map_or(ALIAS, String::as_str) }
-}
-
-/// The start of each command in help and hints.
-pub(crate) const ALIAS: &str = "cargo dst";
-
-/// Replaces each [`ALIAS`] in a text by the command that actually starts this program; see [`dst`].
-pub(crate) fn with_dst(text: &str) -> String {
-    text.replace(ALIAS, dst())
-}
-
-/// The command that replays a run.
-pub(crate) fn replay_line(scenario: &str, seed: impl Display, planted: &[String]) -> String {
-    format!("{} replay {} {seed}{}", dst(), quoted(scenario), planted_flags(planted))
-}
-
-/// Turns the command that replays a run into one that applies another subcommand to that run. Only a whole word is
-/// replaced, since the line may begin with the path of this program.
-pub(crate) fn with_subcommand(replay_line: &str, subcommand: &str) -> String {
-    replay_line.replacen(" replay ", &format!(" {subcommand} "), 1)
-}
-
-/// What `dst replay --break-at` shows of a node.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Look {
-    Stacks,
-    Files,
-    Shell,
-}
-
-impl Look {
-    /// What is most worth seeing just before a failure of programs.
-    pub(crate) fn before(kind: &seedbed::FailureKind) -> Look {
-        match kind {
-            kind if kind.is_liveness() || kind.is_deadlock() => Look::Stacks,
-            // A shell would end with the program.
-            seedbed::FailureKind::Program { .. } => Look::Files,
-            _ => Look::Shell,
-        }
-    }
-}
-
-/// Turns the command that replays a run into one that looks inside a node, just before a virtual time.
-pub(crate) fn look_inside(replay_line: &str, at_ns: u64, node: &str, look: Look) -> String {
-    let arguments = match look {
-        Look::Stacks => "",
-        Look::Files => " --copy-files files",
-        Look::Shell => " -- sh",
-    };
-    format!("{replay_line} --break-at {} --node {}{arguments}", seedbed::Stamp(at_ns), quoted(node))
-}
-
-/// The flags that switch planted bugs on, each with a space before it.
-pub(crate) fn planted_flags(planted: &[String]) -> String {
-    planted.iter().map(|name| format!(" --planted {}", quoted(name))).collect()
-}
-
-/// Quotes a word for the shell, if necessary.
-pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./=:@%+,".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }
 
 /// `title` and a list of words after it, wrapped to `width`, with the words aligned in column `indent`.
@@ -196,26 +108,6 @@ mod tests {
     #[test]
     fn consecutive_numbers_are_a_range() {
         assert_eq!(ranges(&[1, 2, 3, 7, 9, 10]), "1-3,7,9-10");
-    }
-
-    #[test]
-    fn only_the_subcommand_of_a_replay_line_is_replaced() {
-        let line = "/srv/replay/dst replay replay.toml 1";
-        assert_eq!(with_subcommand(line, "explain"), "/srv/replay/dst explain replay.toml 1");
-        assert_eq!(with_subcommand("./harness replay a.toml 1", "shrink"), "./harness shrink a.toml 1");
-    }
-
-    #[test]
-    fn words_that_a_shell_would_split_are_quoted() {
-        assert_eq!(quoted("scenarios/a_b-1.toml"), "scenarios/a_b-1.toml");
-        assert_eq!(quoted("my file's.toml"), r"'my file'\''s.toml'");
-        assert_eq!(quoted(""), "''");
-    }
-
-    #[test]
-    fn a_replay_line_carries_the_planted_bugs() {
-        let planted = ["a.b".to_owned(), "c d".to_owned()];
-        assert_eq!(replay_line("x.toml", 17, &planted), "cargo dst replay x.toml 17 --planted a.b --planted 'c d'");
     }
 
     #[test]

@@ -107,7 +107,7 @@ pub(crate) fn require(what: &str) -> Result<&'static dyn ProgramsPlugin, BadInpu
          start of `main`"
             .to_owned()
     };
-    Err(BadInput { title: format!("{what} needs programs, which are not available"), help })
+    Err(BadInput { title: format!("{what} needs programs, which are not available"), help: help.into() })
 }
 
 /// Whether [`require`] would pass the command to another `dst`.

@@ -17,6 +17,7 @@ use seedbed::tally::Expectations;
 use seedbed::{DynSystem, Scenario};
 use twox_hash::XxHash3_128;
 
+use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::catalog::executables::{MissingMount, SUPPORTED_HOSTS, help_to_install, missing_mount};
 use crate::catalog::inputs;
@@ -33,9 +34,6 @@ const LARGE: &str = "large";
 
 /// A subdirectory that has a file of this name is left out, unless the command line names it.
 const IGNORE: &str = ".dst-ignore";
-
-/// The help for directories without scenarios.
-const HELP_IF_NONE: &str = "a scenario is a file whose name ends in `.toml`; create one with `cargo dst new scenario`";
 
 /// Which of the scenarios below a directory to include.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,23 +133,29 @@ pub(crate) fn find(named: &[PathBuf], scope: Scope) -> Result<Vec<PathBuf>> {
             // If several paths are named, it is enough that one of them has a scenario.
             if found.len() == before && named.len() < 2 {
                 let title = format!("there are no scenarios in the directory `{}`", path.display());
-                return Err(BadInput::error(title, HELP_IF_NONE));
+                return Err(BadInput::error(title, help_if_none()));
             }
         } else if path.exists() {
             found.insert(path.to_owned());
         } else if named.is_empty() {
-            let help = "specify a scenario file or directory, or create a scenario, for example with `cargo dst new \
-                        scenario etcd NAME`; to run existing Rust or Go tests, use `cargo dst test`";
+            let help = format!(
+                "specify a scenario file or directory, or create a scenario, for example with `{DST} new \
+                        scenario etcd NAME`; to run existing Rust or Go tests, use `{DST} test`"
+            );
             return Err(BadInput::error(format!("there is no directory `{DIRECTORY}` here"), help));
         } else {
             let title = format!("no such scenario or directory: `{}`", path.display());
-            return Err(BadInput::error(title, "`cargo dst list scenarios` lists all scenarios"));
+            return Err(BadInput::error(title, format!("`{DST} list scenarios` lists all scenarios")));
         }
     }
     if found.is_empty() {
-        return Err(BadInput::error("there are no scenarios in these directories", HELP_IF_NONE));
+        return Err(BadInput::error("there are no scenarios in these directories", help_if_none()));
     }
     Ok(found.into_iter().collect())
+}
+
+fn help_if_none() -> String {
+    format!("a scenario is a file whose name ends in `.toml`; create one with `{DST} new scenario`")
 }
 
 /// The files of the regression scenarios in the corpus of the project, each with its text.
@@ -189,24 +193,15 @@ pub(crate) fn are_here() -> Result<bool> {
 
 /// Adds the scenario files in and below a directory to `found`.
 fn walk(directory: &Path, scope: Scope, found: &mut BTreeSet<PathBuf>) -> Result<()> {
-    let cannot = || format!("cannot read the directory `{}`", directory.display());
-    for entry in fs::read_dir(directory).with_context(cannot)? {
-        let entry = entry.with_context(cannot)?;
-        let path = entry.path();
-        // A link to a directory is not followed: it may lead back here.
-        if entry.file_type().with_context(cannot)?.is_dir() {
-            // Skip a bundle's copies of host files, whose names may end in `.toml` too.
-            let has_copies = path.ends_with(inputs::FILES) && path.with_file_name(inputs::MANIFEST).exists();
-            let is_out_of_scope = scope != Scope::All && path.file_name().is_some_and(|name| name == LARGE);
-            let is_ignored = path.join(IGNORE).exists();
-            if !has_copies && !is_out_of_scope && !is_ignored {
-                walk(&path, scope, found)?;
-            }
-        } else if path.extension().is_some_and(|extension| extension == "toml") && path.is_file() {
-            // Reading anything else, such as a pipe, might never end.
-            found.insert(path);
-        }
-    }
+    let enters = |path: &Path| {
+        // Skip a bundle's copies of host files, whose names may end in `.toml` too.
+        let has_copies = path.ends_with(inputs::FILES) && path.with_file_name(inputs::MANIFEST).exists();
+        let is_out_of_scope = scope != Scope::All && path.file_name().is_some_and(|name| name == LARGE);
+        !has_copies && !is_out_of_scope && !path.join(IGNORE).exists()
+    };
+    let files = seedbed::scenario::files_below(directory, &enters)
+        .with_context(|| format!("cannot read the directory `{}`", directory.display()))?;
+    found.extend(files.iter().map(|file| directory.join(file)));
     Ok(())
 }
 
@@ -361,7 +356,7 @@ fn missing_system(name: &str, draft: &Draft, registry: &Registry<'_>) -> Diagnos
     if registry.is_built_in(name)
         && let Err(BadInput { title, help }) = programs::require("this scenario")
     {
-        return Diagnostic::error(title).label("this system runs programs").help(help);
+        return Diagnostic::error(title).label("this system runs programs").help(help.as_str());
     }
     let names = registry.names().chain(programs::SYSTEMS);
     let help = help_for_omitted(name).unwrap_or_else(|| suggest(name, "systems", names));

@@ -21,6 +21,7 @@ use super::executables::Built;
 use super::hash::{DIRECTORY, hash_of};
 use super::inputs::changes::{is_runnable, modified_ns};
 use super::inputs::{Inputs, MANIFEST};
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 
 /// A mount of at most this many bytes is copied completely. Most files of a larger one, such as `/usr/lib`, are never
@@ -216,7 +217,7 @@ impl ShardInputs {
 
 fn damaged(error: anyhow::Error) -> anyhow::Error {
     let title = format!("the sweep's copy of its programs is damaged: {error:#}");
-    BadInput::error(title, "remove that file, and rerun the `cargo dst sweep` command that wrote it")
+    BadInput::error(title, format!("remove that file, and rerun the `{DST} sweep` command that wrote it"))
 }
 
 /// Whether a path leads to something inside of a directory.

@@ -9,6 +9,7 @@ use check::jepsen::{Error, History, Judgement, Model, Options, Validity, Value};
 use check::recording::Recording;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use seedbed::text_file;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output::{Destination, Kind};
@@ -107,7 +108,9 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
             "specify a file that contains a history in Jepsen's format",
         )
     })?;
-    let text = utf8(bytes).map_err(malformed)?;
+    let text = text_file::decode(&bytes)
+        .map_err(|error| BadInput::error(format!("cannot read `{name}`: {error}"), "UTF-16 needs a byte order mark"))?;
+    drop(bytes);
 
     let mut options = Options::default();
     options.model = args.model;
@@ -148,7 +151,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
 
 /// Checks the text of a history. If it has the recording of its run, that is judged as the run has judged it.
 fn judge(text: &str, options: Options) -> Result<(Judgement, History), Error> {
-    let (operations, appended) = history::split(text.trim_start_matches('\u{feff}'))?;
+    let (operations, appended) = history::split(text)?;
     let mut notes = Vec::new();
     let Appendix { mut of_clients, accepted_failures } = match appended {
         Appended::Valid(appendix) => appendix,
@@ -192,14 +195,4 @@ fn judge_recording(mut recording: Recording, mut options: Options) -> Result<(Ju
     options.allow_negative_balances |= own.allow_negative_balances;
     recording.options = options;
     recording.judge()
-}
-
-/// Decodes the bytes. The error has the line and the column of the first invalid byte.
-fn utf8(bytes: Vec<u8>) -> Result<String, ParseError> {
-    String::from_utf8(bytes).map_err(|error| {
-        let valid = String::from_utf8_lossy(&error.as_bytes()[..error.utf8_error().valid_up_to()]);
-        let line = valid.matches('\n').count() + 1;
-        let column = valid.chars().rev().take_while(|c| *c != '\n').count() + 1;
-        ParseError::new(line, column, "expected UTF-8 text")
-    })
 }

@@ -43,7 +43,7 @@ pub(crate) fn run(args: &CompletionsArgs, cli: &Command, registry: &Registry<'_>
     let mut script = Vec::new();
     let name = command.get_name().to_owned();
     clap_complete::generate(args.shell, &mut command, name, &mut script);
-    console.print_verbatim(&String::from_utf8_lossy(&script))?;
+    console.data(&String::from_utf8_lossy(&script))?;
     Ok(Exit::Passed)
 }
 

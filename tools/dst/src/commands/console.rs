@@ -2,12 +2,12 @@
 //!
 //! Text is written with colours. The streams strip the colours if the output is not a terminal, or `NO_COLOR` is set. A
 //! closed pipe (`| head`) is not an error: the command continues without output, because its exit code still matters.
-//! Other control characters are escaped, because they may come from code under test.
+//! Other control characters are escaped, because they may come from code under test. [Data](Console::data) is not.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::os::fd::AsFd;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anstream::{AutoStream, ColorChoice};
 use anyhow::{Context, Result};
@@ -15,12 +15,20 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use seedbed::trace::escape::{self, Colors};
 use serde::Serialize;
 
-use crate::base::text::{self, WIDTH};
+use crate::base::lines::Lines;
+use crate::base::text::WIDTH;
 use crate::commands::wrap::wrap;
 
 struct Stream {
     writer: Box<dyn Write + Send>,
     colors: Colors,
+}
+
+impl Stream {
+    fn write(&mut self, text: &str) -> io::Result<()> {
+        self.writer.write_all(text.as_bytes())?;
+        self.writer.flush()
+    }
 }
 
 /// The destination of a command's output: standard output and standard error, or substitutes for them.
@@ -138,38 +146,42 @@ impl Console {
     ///
     /// # Errors
     ///
-    /// As [`Console::print_verbatim`].
-    pub(crate) fn print(&self, text: &str) -> Result<()> {
-        self.print_verbatim(&fit(text, self.out_columns))
+    /// As [`Console::print_unwrapped`].
+    pub(crate) fn print(&self, text: impl Into<Lines>) -> Result<()> {
+        self.print_unwrapped(&fit(&text.into(), self.out_columns))
     }
 
-    /// Writes to stdout without wrapping: for JSON, scripts, scenarios and traces.
+    /// Writes to stdout without wrapping: for traces, and for lines that imitate those of another tool.
     ///
     /// # Errors
     ///
     /// If the text cannot be written, except to a closed pipe.
-    pub(crate) fn print_verbatim(&self, text: &str) -> Result<()> {
-        match self.with_bar_hidden(|| write(&self.out, text)) {
-            Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-                Err(error).context("cannot write to standard output")
-            }
-            _ => Ok(()),
-        }
+    pub(crate) fn print_unwrapped(&self, text: &str) -> Result<()> {
+        ignore_closed_pipe(self.with_bar_hidden(|| write(&self.out, text)))
     }
 
-    /// Writes a value to stdout as one line of JSON.
+    /// Writes the contents of a file to stdout, such as a scenario or a script, exactly as they are.
+    ///
+    /// # Errors
+    ///
+    /// As [`Console::print_unwrapped`].
+    pub(crate) fn data(&self, text: &str) -> Result<()> {
+        ignore_closed_pipe(self.with_bar_hidden(|| lock(&self.out).write(text)))
+    }
+
+    /// Writes a value to stdout as one line of JSON. Its escapes are those of JSON, so the value does not change.
     ///
     /// # Errors
     ///
     /// As [`Console::print`].
     pub(crate) fn json(&self, value: &impl Serialize) -> Result<()> {
         let line = serde_json::to_string(value).context("cannot serialize the output as JSON")?;
-        self.print_verbatim(&(line + "\n"))
+        self.print_unwrapped(&(line + "\n"))
     }
 
     /// Writes to stderr. Errors are ignored, because there is nowhere left to report them.
-    pub(crate) fn say(&self, text: &str) {
-        let _ = self.with_bar_hidden(|| write(&self.err, &fit(text, self.err_columns)));
+    pub(crate) fn say(&self, text: impl Into<Lines>) {
+        let _ = self.with_bar_hidden(|| write(&self.err, &fit(&text.into(), self.err_columns)));
     }
 
     /// Shows a progress bar until [`Console::remove_bar`] is called, if the console is a terminal.
@@ -198,16 +210,24 @@ impl Console {
     }
 }
 
-/// Wraps text if the stream has a width, and spells the commands in it as the user invokes `dst`.
-fn fit(text: &str, columns: Option<usize>) -> String {
-    match columns {
-        Some(columns) => text::with_dst(&wrap(text, columns)),
-        None => text::with_dst(text),
-    }
+/// Wraps text if the stream has a width.
+fn fit(text: &Lines, columns: Option<usize>) -> String {
+    columns.map_or_else(|| text.to_string(), |columns| wrap(text, columns))
 }
 
 fn write(stream: &Mutex<Stream>, text: &str) -> io::Result<()> {
-    let Stream { writer, colors } = &mut *stream.lock().unwrap_or_else(PoisonError::into_inner);
-    writer.write_all(escape::for_terminal(text, *colors).as_bytes())?;
-    writer.flush()
+    let mut stream = lock(stream);
+    let escaped = escape::for_terminal(text, stream.colors);
+    stream.write(&escaped)
+}
+
+fn lock(stream: &Mutex<Stream>) -> MutexGuard<'_, Stream> {
+    stream.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn ignore_closed_pipe(written: io::Result<()>) -> Result<()> {
+    match written {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error).context("cannot write to standard output"),
+        _ => Ok(()),
+    }
 }

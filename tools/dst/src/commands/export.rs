@@ -8,6 +8,7 @@ use anyhow::Result;
 use clap::{ArgGroup, Args};
 use seedbed::trace;
 
+use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output::{self, Destination, Kind};
 use crate::base::text;
@@ -113,7 +114,7 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
         write(file, "trace", &|out| perfetto::write(&run, out))?;
     }
     if let Some(file) = history_file {
-        let help = "`cargo dst replay` with `--kind op` prints its operations up to that point";
+        let help = format!("`{DST} replay` with `--kind op` prints its operations up to that point");
         let history = run
             .report
             .history

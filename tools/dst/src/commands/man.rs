@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use clap::{Args, Command};
 
+use crate::base::command_line::ALIAS;
 use crate::base::exit::Exit;
 use crate::base::output::{self, Destination, Kind};
-use crate::base::text;
 
 /// `dst man`
 #[derive(Debug, Args)]
@@ -34,7 +34,7 @@ pub(crate) fn run(args: &ManArgs, cli: Command) -> Result<Exit> {
 
 /// Manual pages and completion scripts belong to an installed `dst`, so their texts do not use Cargo's alias.
 pub(super) fn as_installed(command: Command) -> Command {
-    let renamed = |help: &clap::builder::StyledStr| help.to_string().replace(text::ALIAS, "dst");
+    let renamed = |help: &clap::builder::StyledStr| help.to_string().replace(ALIAS, "dst");
     let examples = command.get_after_help().map(renamed);
     let mut command = command.mut_args(|arg| match arg.get_help().map(renamed) {
         Some(help) => arg.help(help),

@@ -12,6 +12,7 @@ mod error;
 mod explain;
 mod export;
 mod flags;
+mod help;
 mod list;
 mod maelstrom;
 mod man;
@@ -37,8 +38,8 @@ use anyhow::{Result, anyhow};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use seedbed::DynSystem;
 
+use crate::base::command_line::{self, DST};
 use crate::base::exit::Exit;
-use crate::base::text;
 use crate::catalog::inputs::{changes, pinned};
 use crate::catalog::registry::Registry;
 use crate::catalog::saved::store;
@@ -115,7 +116,7 @@ const GROUPS: [(&str, &[&str]); 3] = [
 
 /// Parses the arguments. clap has no groups of commands, so the help gets them from a template.
 fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
-    let cli = Cli::command();
+    let cli = Cli::command().bin_name(DST.as_str());
     let header = cli.get_styles().get_header();
     let literal = cli.get_styles().get_literal();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
@@ -166,7 +167,7 @@ pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
     }
     // The alias `cargo dst` exists to add native systems. So a program without any is an installed `dst`.
     if systems.is_empty() {
-        text::disable_alias();
+        command_line::disable_alias();
     }
     let is_worker = std::env::args_os().nth(1).is_some_and(|command| command == process::COMMAND);
     let console = if is_worker { Ok(Console::of_worker()) } else { open_terminal() };
@@ -201,10 +202,7 @@ pub(crate) fn run(
     let done = match parse(&args) {
         // clap reports help and version as errors and knows their output stream.
         Err(error) if error.use_stderr() => Err(error.into()),
-        Err(help) => {
-            let help = wrap::wrap(&help.render().ansi().to_string(), console.width());
-            console.print_verbatim(&text::with_dst(&help)).map(|()| Exit::Passed)
-        }
+        Err(help) => help::print(&help, console).map(|()| Exit::Passed),
         // `describe` or `build` of a system may panic. The panic's message is printed by then.
         Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
             .unwrap_or_else(|_| Err(anyhow!("a panic occurred outside of any run; see its message above"))),

@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use toolchains::build::GuidedBuild;
 
+use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::text;
 use crate::catalog::programs;
@@ -62,7 +63,7 @@ pub(crate) fn run(args: &OptimizeArgs, registry: &Registry<'_>, console: &Consol
     train(counting, &args.scenarios)?;
     console.say("step 3 of 3: building with the profile\n");
     let path = build.guided().map_err(failed)?;
-    console.print_verbatim(&format!("{}\n", path.display()))?;
+    console.data(&format!("{}\n", path.display()))?;
     Ok(Exit::Passed)
 }
 
@@ -87,5 +88,5 @@ fn train(mut dst: Command, scenarios: &[PathBuf]) -> Result<()> {
     if verdicts.iter().any(|verdict| status.code() == Some(*verdict as i32)) {
         return Ok(());
     }
-    Err(BadInput::error(format!("the training has ended with {status}"), "`cargo dst sweep` shows the cause"))
+    Err(BadInput::error(format!("the training has ended with {status}"), format!("`{DST} sweep` shows the cause")))
 }

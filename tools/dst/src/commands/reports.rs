@@ -7,6 +7,7 @@ use anyhow::Result;
 use clap::Args;
 
 use crate::base::exit::Exit;
+use crate::base::lines::Lines;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::error;
@@ -52,7 +53,7 @@ impl Reports {
             if self.json {
                 console.json(&summary.line())
             } else {
-                console.print(&screen::text(summary, registry, console.width(), self.verbose))
+                console.print(screen::text(summary, registry, console.width(), self.verbose))
             }
         }))
     }
@@ -63,7 +64,7 @@ impl Reports {
 pub(super) fn write_error(files: &Files, error: &anyhow::Error) {
     let (text, exit) = error::describe(error, None);
     let verdict = if exit == Exit::BadInput { SweepVerdict::BadInput } else { SweepVerdict::HarnessFailed };
-    let _ = files.write_notice(verdict, &text);
+    let _ = files.write_notice(verdict, text.as_str());
 }
 
 /// Writes the files, lets `print` show the summary, and returns the exit code of its verdict.
@@ -87,7 +88,7 @@ pub(super) fn finish(
     }
 
     for line in &summary.unfinished {
-        console.say(&format!("not complete: {line}\n"));
+        console.say(Lines::from("not complete: ") + line.clone() + "\n");
     }
     let has_line_tables = summary.code_coverage.iter().flatten().any(|executable| !executable.by_file.is_empty());
     if let Some(file) = lcov

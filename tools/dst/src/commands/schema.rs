@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use seedbed::DynSystem;
 use serde_json::Value;
 
-use crate::base;
+use crate::base::command_line::DST;
 use crate::base::exit::Exit;
 use crate::base::files;
 use crate::catalog::programs;
@@ -40,7 +40,7 @@ const FILE: &str = "target/scenario-schema.json";
 /// If the output cannot be written.
 pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     programs::prefer("the schema")?;
-    console.print_verbatim(&text(registry)?)?;
+    console.data(&text(registry)?)?;
     Ok(Exit::Passed)
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn refresh(registry: &Registry<'_>, console: &Console) {
     let is_configured =
         CONFIGURATIONS.iter().any(|file| fs::read_to_string(file).is_ok_and(|text| text.contains(FILE)));
     // An installed `dst` lacks the systems of the project, and would remove them from the schema.
-    let is_installed = base::text::dst() != base::text::ALIAS;
+    let is_installed = !DST.is_alias();
     if !is_configured || is_installed || is_newer_than_executable(FILE).unwrap_or(false) {
         return;
     }

@@ -99,10 +99,10 @@ pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console,
     let written_file = if written.is_ok() { args.output.as_deref() } else { None };
     match written_file {
         _ if args.json => console.json(&output.json(&scenario))?,
-        Some(_) => console.print(&output.summary(written_file))?,
+        Some(_) => console.print(output.summary(written_file))?,
         None => {
-            console.print_verbatim(&scenario)?;
-            console.say(&output.summary(None));
+            console.data(&scenario)?;
+            console.say(output.summary(None));
         }
     }
     written.map(|_| origin.exit())

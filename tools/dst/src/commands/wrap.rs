@@ -1,17 +1,24 @@
 //! Wraps text to the width of a terminal.
 //!
-//! Lines break only at spaces, and never inside a command, so paths and commands can be copied. General wrapping
-//! libraries know neither commands nor the columns of a row.
+//! Lines break only at spaces, and never inside a command or a code span, so paths and commands can be copied. General
+//! wrapping libraries know neither commands nor the columns of a row.
+
+use std::ops::Range;
 
 use anstream::adapter::strip_str;
 
-use crate::base::text::ALIAS;
+use crate::base::lines::Lines;
 
 /// Wraps each line that is wider than `width`. Colour codes have no width.
-pub(crate) fn wrap(text: &str, width: usize) -> String {
-    let fit =
-        |line: &str| if columns(line) <= width || is_excerpt(line) { line.to_owned() } else { wrap_line(line, width) };
-    text.split('\n').map(fit).collect::<Vec<_>>().join("\n")
+pub(crate) fn wrap(lines: &Lines, width: usize) -> String {
+    let mut wrapped = Vec::new();
+    let mut start = 0;
+    for line in lines.as_str().split('\n') {
+        let fits = columns(line) <= width || is_excerpt(line);
+        wrapped.push(if fits { line.to_owned() } else { wrap_line(&words(lines, start..start + line.len()), width) });
+        start += line.len() + 1;
+    }
+    wrapped.join("\n")
 }
 
 fn columns(text: &str) -> usize {
@@ -27,8 +34,7 @@ fn is_excerpt(line: &str) -> bool {
 ///
 /// The continuation lines of a row align with its last column. If that column begins in the right half of the terminal,
 /// it moves to the next line as a whole. The continuation lines of a shell comment begin with `#` again.
-fn wrap_line(line: &str, width: usize) -> String {
-    let words = words(line);
+fn wrap_line(words: &[(usize, &str)], width: usize) -> String {
     let Some(&(indent, first)) = words.first() else { return String::new() };
     // A gap of two or more spaces separates columns. This is the index of the first word of the last column.
     let last_column = words.iter().rposition(|(gap, _)| *gap > 1).unwrap_or(0);
@@ -64,35 +70,40 @@ fn wrap_line(line: &str, width: usize) -> String {
 }
 
 /// The unbreakable parts of a line, each with the number of spaces before it.
-fn words(line: &str) -> Vec<(usize, &str)> {
+fn words(lines: &Lines, line: Range<usize>) -> Vec<(usize, &str)> {
+    let text = &lines.as_str()[line.clone()];
+    let is_prose = |at: usize| !lines.is_in_command(line.start + at);
+    let mut backticks = text.match_indices('`').filter(|(at, _)| is_prose(*at)).count();
+    let mut is_code = false;
     let mut words = Vec::new();
-    let mut rest = line.trim_end();
-    while !rest.is_empty() {
-        let text = rest.trim_start_matches(' ');
-        let word_end = |from: usize| text[from..].find(' ').map_or(text.len(), |space| from + space);
-        // A command that begins within this word extends the word to its own end.
-        let command = text.find(ALIAS).or(text.starts_with("dst ").then_some(0));
-        let end = match command.filter(|start| *start < word_end(0)) {
-            Some(start) => word_end(start + command_len(&text[start..])),
-            None => word_end(0),
-        };
-        words.push((rest.len() - text.len(), &text[..end]));
-        rest = &text[end..];
+    let mut gap = 0;
+    let mut start = 0;
+    for (at, c) in text.char_indices().filter(|(at, _)| is_prose(*at)).chain([(text.len(), ' ')]) {
+        if c == '`' {
+            backticks -= 1;
+            // The last backtick of a line opens no span.
+            is_code = !is_code && backticks > 0;
+        } else if c == ' ' && !is_code {
+            if start < at {
+                words.push((std::mem::take(&mut gap), &text[start..at]));
+            }
+            gap += 1;
+            start = at + 1;
+        }
     }
     words
 }
 
-/// The length of the command at the start of `text`. A command ends with its line, its code span, its clause or its
-/// column, but not inside a quoted argument.
-fn command_len(text: &str) -> usize {
-    let mut is_quoted = false;
-    for (at, c) in text.char_indices() {
-        if c == '\'' && !text[..at].ends_with('\\') {
-            is_quoted = !is_quoted;
-        }
-        if !is_quoted && (matches!(c, '`' | ';') || text[at..].starts_with("  ")) {
-            return at;
-        }
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::command_line::CommandLine;
+
+    #[test]
+    fn only_prose_is_wrapped() {
+        let command = CommandLine::new("replay", "a `long`  name; of a scenario.toml").word(17);
+        let lines = Lines::from("see `dst list` or dst list, and ") + Lines::highlighted(&command) + " as well ` too";
+        let expected = format!("see\n`dst list`\nor dst\nlist, and\n{command}\nas well `\ntoo");
+        assert_eq!(strip_str(&wrap(&lines, 10)).to_string().replace("\n  ", "\n"), expected);
     }
-    text.len()
 }

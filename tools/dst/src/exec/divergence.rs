@@ -3,7 +3,7 @@
 use anyhow::Result;
 use seedbed::trace::{Kind, Payload, Record};
 use seedbed::{Report, Stamp};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::exec::worker::capture::Capture;
 use crate::exec::worker::{self, Run, Runner};
@@ -36,15 +36,37 @@ enum Step {
 
 impl From<Record> for TraceLine {
     fn from(Record { at_ns, node, kind, text, payload, .. }: Record) -> TraceLine {
-        let text = text.replace('\n', "\\n");
-        let text = format!("{} {} {} {text}", Stamp(at_ns), node.as_deref().unwrap_or("-"), kind.name());
+        let line = TraceLine::from(PrintedRecord { at_ns, node, kind, text });
         let step = match payload {
             Payload::Poll(task) | Payload::Timer(task) => {
                 // The first task of a node is its main task.
                 let is_spawned = task.number > 1;
                 Some(Step::Task { spawned_at: is_spawned.then_some(task.spawned_at) })
             }
-            _ => (kind == Kind::Syscall).then_some(Step::Syscall),
+            _ => return line,
+        };
+        TraceLine { step, ..line }
+    }
+}
+
+/// A record without its payload, as `dst replay --trace --json` prints it.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type", rename = "record")]
+pub(crate) struct PrintedRecord {
+    pub at_ns: u64,
+    pub node: Option<String>,
+    pub kind: Kind,
+    pub text: String,
+}
+
+impl From<PrintedRecord> for TraceLine {
+    fn from(PrintedRecord { at_ns, node, kind, text }: PrintedRecord) -> TraceLine {
+        let text = text.replace('\n', "\\n");
+        let text = format!("{} {} {} {text}", Stamp(at_ns), node.as_deref().unwrap_or("-"), kind.name());
+        let step = match kind {
+            Kind::Poll | Kind::Timer => Some(Step::Task { spawned_at: None }),
+            Kind::Syscall => Some(Step::Syscall),
+            _ => None,
         };
         TraceLine { text, node, step }
     }
@@ -70,7 +92,12 @@ impl Trace {
         Ok((Trace(lines), report))
     }
 
-    /// A trace that was read from a file. A file has no payloads, so only the column of the node is known.
+    /// A trace that was read from a file with JSON.
+    pub(crate) fn of_printed(records: Vec<PrintedRecord>) -> Trace {
+        Trace(records.into_iter().map(TraceLine::from).collect())
+    }
+
+    /// A trace that was read from a file with text. Of its columns, only that of the node is known.
     pub(crate) fn read(text: &str) -> Trace {
         let line = |text: &str| {
             let node = text.split_whitespace().nth(1).filter(|node| *node != "-").map(str::to_owned);

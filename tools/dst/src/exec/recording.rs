@@ -8,8 +8,8 @@ use seedbed::scenario::Plan;
 use seedbed::trace::{Data, Kind, Payload, Record};
 use seedbed::{DynSystem, Failure, Report, Stamp};
 
+use crate::base::command_line::CommandLine;
 use crate::base::exit::BadScenarios;
-use crate::base::text;
 use crate::catalog::programs;
 use crate::exec::batch::Batch;
 use crate::exec::calm::Calm;
@@ -41,7 +41,7 @@ pub(crate) struct Recording {
     /// If a native system has failed after faults, what the run does without them, if that was asked for.
     pub calm: Option<Calm>,
     /// The command that replays the run.
-    pub replay: String,
+    pub replay: CommandLine,
 }
 
 impl Recording {
@@ -109,8 +109,8 @@ impl Recording {
     }
 
     /// The command line that applies a subcommand, such as `replay`, to this run.
-    pub(crate) fn command(&self, subcommand: &str) -> String {
-        text::with_subcommand(&self.replay, subcommand)
+    pub(crate) fn command(&self, subcommand: &str) -> CommandLine {
+        self.replay.with_subcommand(subcommand)
     }
 
     /// The run's failure, even if the scenario declares it.

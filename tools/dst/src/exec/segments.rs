@@ -3,7 +3,6 @@
 //! A sender transmits its bytes in order, so only sendings are read, and losses and reordering do not matter. They are
 //! read before a long recording discards them, because HTTP/2 headers refer to all earlier ones on their connection.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -167,6 +166,7 @@ impl Reassembler {
         {
             record.text = record.text.replace(&fault.description, description);
             fault.description.clone_from(description);
+            fault.brief.clone_from(description);
         }
     }
 
@@ -197,8 +197,8 @@ impl Flow {
         let mut parts = Vec::new();
         if start < end {
             sent.push(Sent { number: message.number, start, end });
-            let bytes = recorded_bytes(message);
-            parts = self.connection.read(side, bytes.get((start - segment.seq) as usize..).unwrap_or_default());
+            parts =
+                self.connection.read(side, message.payload.get((start - segment.seq) as usize..).unwrap_or_default());
         }
         Carried { number: message.number, connection: self.first_message, parts, repeats }
     }
@@ -220,28 +220,9 @@ fn decoded_name(parts: &[&Part]) -> Option<String> {
     }
 }
 
-/// The data of a segment. The trace of a native system has only an excerpt, which then stands for the data.
-fn recorded_bytes(message: &Message) -> Cow<'_, [u8]> {
-    if !message.payload.is_empty() {
-        return Cow::Borrowed(&message.payload);
-    }
-    Cow::Owned(excerpt(message).map(unquote).unwrap_or_default().into_bytes())
-}
-
 fn excerpt(message: &Message) -> Option<&str> {
     match message.data.as_deref()?.parts().first() {
         Some((_, Data::Verbatim(text))) => Some(text),
         _ => None,
     }
-}
-
-/// An excerpt looks like `"+OK\r\n"`, with an ellipsis after the closing quote if it was truncated. It has a dot for
-/// each unprintable byte, of which only one in a row is kept.
-fn unquote(excerpt: &str) -> String {
-    let (quoted, ellipsis) = excerpt.split_at(excerpt.trim_end_matches('…').len());
-    // Short binary data has escapes that JSON lacks, and is readable as it is.
-    let text: String = serde_json::from_str(quoted).unwrap_or_else(|_| quoted.trim_matches('"').to_owned());
-    let mut chars = Vec::from_iter(text.chars());
-    chars.dedup_by(|next, last| next == last && *last == '.');
-    String::from_iter(chars) + ellipsis
 }

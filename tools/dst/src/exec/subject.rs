@@ -1,5 +1,6 @@
 //! What to run: a scenario with its planted bugs.
 
+use crate::base::command_line::CommandLine;
 use crate::catalog::scenarios::Loaded;
 use crate::exec::worker::task::Task;
 
@@ -18,7 +19,7 @@ impl<'a> RunSubject<'a> {
     }
 
     /// The command that replays one of its runs.
-    pub(crate) fn replay_line(&self, seed: u64) -> String {
+    pub(crate) fn replay_line(&self, seed: u64) -> CommandLine {
         self.task().replay_line(seed)
     }
 }

@@ -2,6 +2,7 @@
 //! are made by `analysis::file_systems`.
 
 use crate::analysis::file_systems::{FileSystems, Reruns};
+use crate::base::lines::Lines;
 use crate::base::text::count;
 
 /// The number of failures on the run's own file system from which their absence on another one is significant. If three
@@ -15,7 +16,7 @@ Data can still be lost in other ways, for example if it was never written to a f
 ";
 
 /// A line with the result, and one with the command that shows the failure on another file system, if there is one.
-pub(crate) fn lines(FileSystems { runs, seeds, own, others }: &FileSystems) -> Vec<String> {
+pub(crate) fn lines(FileSystems { runs, seeds, own, others }: &FileSystems) -> Vec<Lines> {
     let (seen, unseen): (Vec<&Reruns>, Vec<&Reruns>) = others.iter().partition(|reruns| reruns.failed > 0);
     let list = |all: &[&Reruns]| all.iter().map(|reruns| reruns.model.name()).collect::<Vec<_>>().join(", ");
     let mut parts = Vec::new();
@@ -40,13 +41,14 @@ pub(crate) fn lines(FileSystems { runs, seeds, own, others }: &FileSystems) -> V
     if !otherwise.is_empty() {
         parts.push(format!("other failures on {}", list(&otherwise)));
     }
-    let replay = seen.first().and_then(|it| Some(format!("  on {}: {}", it.model.name(), it.replay.as_ref()?)));
-    [format!("file systems: {}", parts.join("; "))].into_iter().chain(replay).collect()
+    let replay =
+        seen.first().and_then(|it| Some(Lines::from(format!("  on {}: ", it.model.name())) + it.replay.as_ref()?));
+    [format!("file systems: {}", parts.join("; ")).into()].into_iter().chain(replay).collect()
 }
 
 /// The lines as a paragraph.
-pub(crate) fn paragraph(found: &FileSystems) -> String {
-    format!("\n{}\n", lines(found).join("\n"))
+pub(crate) fn paragraph(found: &FileSystems) -> Lines {
+    lines(found).into_iter().fold(Lines::from("\n"), |text, line| text + line + "\n")
 }
 
 #[cfg(test)]

@@ -8,6 +8,8 @@ use serde_json::{Value, json};
 
 use crate::analysis::generalize::Regression;
 use crate::analysis::rate::Rate;
+use crate::base::command_line::CommandLine;
+use crate::base::lines::Lines;
 use crate::base::text::{self, count, toml_comment};
 use crate::sweep::drift::FurtherSeeds;
 
@@ -80,10 +82,9 @@ impl Kept {
     }
 
     /// The lines that say what the file has, and what to do with it.
-    pub(crate) fn text(&self, file: &Path) -> String {
-        let path = text::quoted(&file.display().to_string());
+    pub(crate) fn text(&self, file: &Path) -> Lines {
         let about = match self {
-            Kept::Frozen => return format!("frozen: cargo dst replay {path}\n"),
+            Kept::Frozen => return Lines::from("frozen: ") + CommandLine::new("replay", file) + "\n",
             Kept::Run { why: None, .. } => String::new(),
             Kept::Run { why: Some(why), rate } => {
                 let original =
@@ -99,7 +100,7 @@ impl Kept {
                 format!("a scenario with {faults} fails {} with this bug, so a sweep runs {seeds}\n", found.rate)
             }
         };
-        format!("{about}kept: cargo dst sweep {path}\n")
+        Lines::from(about) + "kept: " + CommandLine::new("sweep", file) + "\n"
     }
 
     /// A line that warns if a sweep of the file will not pass, or an empty text. `has_passed` refers to the replay.

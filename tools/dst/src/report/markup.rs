@@ -3,6 +3,7 @@
 
 use seedbed::trace::escape;
 
+use crate::base::command_line::CommandLine;
 use crate::base::text;
 
 /// The most bytes of a text that a span shows.
@@ -47,14 +48,28 @@ impl Page {
         head: [&str; N],
         rows: impl Iterator<Item = [String; N]>,
     ) {
-        let line = |cells: [String; N]| format!("| {} |\n", cells.map(|cell| cell.replace('|', r"\|")).join(" | "));
+        let line = |cells: [String; N]| format!("| {} |\n", cells.map(|text| cell(&text)).join(" | "));
         self.section(title, &format!("\n{}|{}\n", line(head.map(str::to_owned)), "---|".repeat(N)), rows.map(line));
     }
 }
 
+/// Escapes the content of a table's cell.
+pub(crate) fn cell(text: &str) -> String {
+    text.replace('|', r"\|")
+}
+
 /// Formats a text as a code span on one line. A long text is truncated.
 pub(crate) fn code(text: &str) -> String {
-    let (text, fence) = fenced(&text::clipped(SPAN_BYTES, text).replace('\n', " "), 1);
+    span(&text::clipped(SPAN_BYTES, text).replace('\n', " "))
+}
+
+/// Formats a whole command as a code span.
+pub(crate) fn command(command: &CommandLine) -> String {
+    span(&command.to_string())
+}
+
+fn span(text: &str) -> String {
+    let (text, fence) = fenced(text, 1);
     let space = if text.is_empty() || text.starts_with('`') || text.ends_with('`') { " " } else { "" };
     format!("{fence}{space}{text}{space}{fence}")
 }

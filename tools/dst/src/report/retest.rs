@@ -10,7 +10,9 @@ use seedbed::system::Excuse;
 use serde_json::json;
 
 use crate::analysis::rate::{self, Rate};
+use crate::base::command_line::CommandLine;
 use crate::base::exit::Exit;
+use crate::base::lines::Lines;
 use crate::base::text::{self, WIDTH, count};
 use crate::report::checked;
 use crate::sweep::retest::budget::{self, Lack, Rest};
@@ -46,7 +48,7 @@ pub(crate) struct Failed {
     pub failure: Box<Failure>,
     /// How often today's code has that failure, if that is known.
     pub rate: Option<Rate>,
-    pub replay: String,
+    pub replay: CommandLine,
 }
 
 /// The functions that the failing run has reached, and that today's runs do not.
@@ -102,9 +104,9 @@ impl Retested {
     }
 
     /// The evidence, and the answer in the last line.
-    pub(crate) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> Lines {
         let name = self.bug.failure.as_deref().map_or("the bug".to_owned(), text::signature);
-        let mut text = format!("{name} in {}\n", self.scenario);
+        let mut text = Lines::from(format!("{name} in {}\n", self.scenario));
         if self.before.failed > 0 {
             text += &format!("  before: {} failed\n", self.before);
         }
@@ -122,7 +124,7 @@ impl Retested {
             }
             Answer::UnmetExpectation(why) => format!("FAILS IN ANOTHER WAY: {why}").red().to_string(),
             Answer::Fails(failed) => {
-                text += &failed.details();
+                text += failed.details();
                 let is_same = self.bug.failure.as_ref().is_none_or(|signature| *signature == failed.failure.signature);
                 failed.conclusion(if is_same { "STILL FAILS" } else { "FAILS IN ANOTHER WAY" })
             }
@@ -134,8 +136,9 @@ impl Retested {
         // The last line must be the verdict, and an old bug that is still there outweighs a new failure.
         let Some(failed) = &self.new_failure else { return text };
         let title = "another failure, which may be a second bug, a new one, or the old one in another form";
-        let other = format!("{title}\n{}{}\n", failed.details(), failed.conclusion("FAILS IN ANOTHER WAY").bold());
-        if matches!(self.answer, Answer::Fails(_)) { format!("{other}\n{text}") } else { format!("{text}\n{other}") }
+        let other = Lines::from(format!("{title}\n")) + failed.details();
+        let other = other + format!("{}\n", failed.conclusion("FAILS IN ANOTHER WAY").bold());
+        if matches!(self.answer, Answer::Fails(_)) { other + "\n" + text } else { text + "\n" + other }
     }
 
     /// The failure rates before and after the fix.
@@ -265,7 +268,7 @@ impl Retested {
 
 impl Failed {
     /// Its rate, the start of its explanation, and its replay line.
-    fn details(&self) -> String {
+    fn details(&self) -> Lines {
         let mut text = self.rate.map_or(String::new(), |rate| format!("  now: {rate} failed\n"));
         // The first line of a failed test does not say which assertion has failed.
         let prefixes = [if self.rate.is_some() { "       " } else { "  now: " }, "       ", "       "];
@@ -273,7 +276,7 @@ impl Failed {
         for (prefix, line) in prefixes.into_iter().zip(lines) {
             text += &format!("{prefix}{}\n", text::one_line(WIDTH - prefix.len(), line));
         }
-        text + &format!("  {}\n", self.replay.cyan())
+        Lines::from(text) + "  " + Lines::highlighted(&self.replay) + "\n"
     }
 
     fn conclusion(&self, how: &str) -> String {

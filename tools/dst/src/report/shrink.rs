@@ -14,6 +14,8 @@ use crate::analysis::shrink::judge::Cutoff;
 use crate::analysis::shrink::search::Shrunk;
 use crate::analysis::shrink::size::Size;
 use crate::analysis::shrink::triggers::{Necessity, SEEDS};
+use crate::base::command_line::CommandLine;
+use crate::base::lines::Lines;
 use crate::base::text::{self, count, short, toml_comment};
 use crate::catalog::inputs::Inputs;
 use crate::catalog::saved::{self, SavedRun, name};
@@ -89,9 +91,8 @@ impl Output<'_> {
     }
 
     /// The command that replays the result.
-    pub(crate) fn replay(&self, file: Option<&Path>) -> String {
-        let name = file.map_or_else(|| "FILE".to_owned(), |file| file.display().to_string());
-        format!("{} replay {}", text::dst(), text::quoted(&name))
+    pub(crate) fn replay(&self, file: Option<&Path>) -> CommandLine {
+        CommandLine::new("replay", file.unwrap_or("FILE".as_ref()))
     }
 
     /// How the result differs from the original, other than by being smaller.
@@ -129,7 +130,7 @@ impl Output<'_> {
     }
 
     /// A table of the sizes before and after.
-    pub(crate) fn summary(&self, file: Option<&Path>) -> String {
+    pub(crate) fn summary(&self, file: Option<&Path>) -> Lines {
         let (before, after) = self.sizes();
         let row = |name: &str, before: String, after: String| format!("{name:<12}{before:>8}{after:>8}\n");
         let number = |name, before: u64, after: u64| row(name, before.to_string(), after.to_string());
@@ -147,7 +148,7 @@ impl Output<'_> {
             text += &format!("the scenario may not be minimal: {why}\n");
         }
         text.extend(self.notes().iter().map(|note| format!("{note}\n")));
-        if file.is_some() { text + &self.replay(file) + "\n" } else { text }
+        if file.is_some() { Lines::from(text) + self.replay(file) + "\n" } else { text.into() }
     }
 
     /// The summary and the scenario as JSON.

@@ -5,6 +5,7 @@ use seedbed::Report;
 use seedbed::scenario::Replay;
 
 use super::bugs::replay_table_of_failure;
+use crate::base::command_line::CommandLine;
 use crate::base::observer::Observer;
 use crate::exec::subject::RunSubject;
 
@@ -18,7 +19,7 @@ pub(crate) struct Announcement<'a> {
 
 impl Announcement<'_> {
     /// Saves the run, which is the first of `runs` to have its failure. Returns the command that replays it.
-    pub(crate) fn save(&self, runs: u64, observer: &dyn Observer) -> String {
+    pub(crate) fn save(&self, runs: u64, observer: &dyn Observer) -> CommandLine {
         let mut record = self.record();
         if self.subject.loaded.saved_run().is_none() {
             record.rate = Some([1, runs]);

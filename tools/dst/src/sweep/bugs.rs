@@ -17,6 +17,7 @@ use toolchains::test::suite::is_suite_failure;
 
 use super::definition::{Swept, TestName};
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
+use crate::base::command_line::CommandLine;
 use crate::catalog::programs::PROGRAMS;
 use crate::catalog::saved;
 use crate::exec::batch::Batch;
@@ -248,7 +249,7 @@ pub(crate) struct Example {
     #[serde(default)]
     pub notes: Vec<String>,
     /// The command that replays the run.
-    pub replay: String,
+    pub replay: CommandLine,
 }
 
 /// The order of examples: the lowest is the best. The fields are compared from first to last.

@@ -8,6 +8,7 @@ use seedbed::Report;
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::rate;
+use crate::base::command_line::CommandLine;
 use crate::base::text;
 use crate::catalog::saved::name;
 use crate::exec::subject::RunSubject;
@@ -38,7 +39,7 @@ pub(crate) struct Drift {
 pub(crate) enum FurtherSeeds {
     NotRun,
     Passed,
-    Failed { seed: u64, signature: String, replay: String },
+    Failed { seed: u64, signature: String, replay: CommandLine },
     Inconclusive { reason: String },
 }
 
@@ -81,7 +82,7 @@ impl Drift {
     }
 
     /// The command that records the new digest.
-    pub(crate) fn refresh_line(&self) -> String {
-        format!("{} sweep {} --refresh", text::dst(), text::quoted(&self.scenario))
+    pub(crate) fn refresh_line(&self) -> CommandLine {
+        CommandLine::new("sweep", &self.scenario).word("--refresh")
     }
 }

@@ -9,8 +9,8 @@ use seedbed::is_mostly_vacuous;
 use seedbed::tally::{Consequence, Extent, Tally};
 
 use super::summary::{ScenarioRow, Summary, Unmet};
+use crate::base::command_line::CommandLine;
 use crate::base::seeds::SeedSet;
-use crate::base::text;
 
 impl Summary {
     /// Finds the scenarios in which most runs have tested nothing.
@@ -71,10 +71,10 @@ impl Summary {
     }
 
     /// The command that sweeps a scenario with so many seeds, beginning with those of this sweep.
-    fn sweep_line(&self, row: &ScenarioRow, runs: u64) -> String {
+    fn sweep_line(&self, row: &ScenarioRow, runs: u64) -> CommandLine {
         let seeds = SeedSet::first(runs, self.first_seed, self.seed_ranges.as_ref());
-        let flags = text::planted_flags(&row.planted) + if self.strict { " --strict" } else { "" };
-        format!("{} sweep {} --seeds {seeds}{flags}", text::dst(), text::quoted(&row.path))
+        let command = CommandLine::new("sweep", &row.path).flag("--seeds", seeds).planted(&row.planted);
+        command.words(self.strict.then_some("--strict"))
     }
 
     /// The reason, if any, why a low count says nothing about a scenario, even though it has had enough runs.

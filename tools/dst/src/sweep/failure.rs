@@ -11,7 +11,8 @@ use super::bugs::{self, Bug, BugKey};
 use super::definition::{Swept, TestName};
 use super::totals::Totals;
 use crate::analysis::file_systems::FileSystems;
-use crate::base::text::{self, Look};
+use crate::base::command_line::{CommandLine, Look};
+use crate::base::lines::Lines;
 
 /// A distinct bug.
 #[derive(Clone, Debug, Serialize)]
@@ -52,7 +53,7 @@ pub(crate) struct Failure {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
     /// The command that replays that run.
-    pub replay: String,
+    pub replay: CommandLine,
     /// The table `[replay]` of that run.
     #[serde(skip)]
     pub record: Replay,
@@ -75,7 +76,7 @@ pub(crate) struct Failure {
     /// The directory with everything about that run, if bundles were asked for.
     pub bundle: Option<String>,
     /// The command that replays the smallest scenario with the same failure, if there is one in the bundle.
-    pub minimal: Option<String>,
+    pub minimal: Option<CommandLine>,
 }
 
 impl Failure {
@@ -99,7 +100,7 @@ impl Failure {
 
     /// The commands for debugging the failure: to replay or find the smallest scenario, to explain the run, to look
     /// inside it, and to test a fix.
-    pub(crate) fn next_steps(&self) -> Vec<String> {
+    pub(crate) fn next_steps(&self) -> Vec<CommandLine> {
         let shrink = self.shrink();
         let is_bug = self.repeats && !self.kind.is_inconclusive();
         let can_be_explained = shrink.is_some() || (is_bug && self.kind.ends_process());
@@ -107,28 +108,28 @@ impl Failure {
         let mut steps = Vec::new();
         steps.extend(self.minimal.clone().or(shrink));
         if can_be_explained {
-            steps.push(text::with_subcommand(&self.replay, "explain"));
+            steps.push(self.replay.with_subcommand("explain"));
         }
         steps.extend(self.look_inside());
         if is_bug {
-            steps.push(text::with_subcommand(&self.replay, "retest"));
+            steps.push(self.replay.with_subcommand("retest"));
         }
         steps
     }
 
     /// The command that looks inside a run of programs just before its failure.
-    fn look_inside(&self) -> Option<String> {
+    fn look_inside(&self) -> Option<CommandLine> {
         if !self.can_be_shrunk() {
             return None;
         }
         let at_ns = self.at_ns?;
         let node = self.node.as_ref()?;
-        Some(text::look_inside(&self.replay, at_ns, node, Look::before(&self.kind)))
+        Some(self.replay.clone().look_inside(at_ns, node, Look::before(&self.kind)))
     }
 
     /// The command that shrinks the run, if that is possible.
-    pub(crate) fn shrink(&self) -> Option<String> {
-        self.can_be_shrunk().then(|| text::with_subcommand(&self.replay, "shrink"))
+    pub(crate) fn shrink(&self) -> Option<CommandLine> {
+        self.can_be_shrunk().then(|| self.replay.with_subcommand("shrink"))
     }
 
     /// A run cannot be shrunk if it is not reproducible, has ended its process, has no verdict, has only missed an
@@ -149,11 +150,11 @@ impl Failure {
     }
 
     /// The command that replays the run, or a note that the run is not reproducible.
-    pub(crate) fn how_to_repeat(&self) -> &str {
+    pub(crate) fn how_to_repeat(&self) -> Lines {
         if self.repeats {
-            &self.replay
+            Lines::from(&self.replay)
         } else {
-            "it is not reproducible in a fresh process: see the harness failures for the difference"
+            "it is not reproducible in a fresh process: see the harness failures for the difference".into()
         }
     }
 }

@@ -6,6 +6,7 @@ use seedbed::system::PlantedInfo;
 use seedbed::{Failure, Report};
 use serde::{Deserialize, Serialize};
 
+use crate::base::command_line::CommandLine;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::death;
 
@@ -32,7 +33,7 @@ pub(crate) struct Hit {
     /// The signature of the failure.
     pub signature: String,
     /// The command that replays the run.
-    pub replay: String,
+    pub replay: CommandLine,
     /// The other enabled bugs that break the same check, so that the failure may be theirs.
     #[serde(default)]
     pub rivals: Vec<String>,

@@ -29,6 +29,8 @@ use super::vacuous::Vacuous;
 use crate::analysis::crash_states::CrashStates;
 use crate::analysis::metrics::Figures;
 use crate::base::build::Build;
+use crate::base::command_line::CommandLine;
+use crate::base::lines::Lines;
 use crate::base::seeds::SeedSet;
 use crate::base::text;
 use crate::exec::pool::shard::Shard;
@@ -85,7 +87,7 @@ pub(crate) struct Summary {
     /// Whether all requested seeds were run. It is always false if only time limits the sweep.
     pub complete: bool,
     /// Why runs or results are missing, one line each: shards that ended early, or a sweep that has not ended.
-    pub unfinished: Vec<String>,
+    pub unfinished: Vec<Lines>,
     /// The shards that have not ended. If there are any, the summary is partial.
     pub unfinished_shards: Vec<u64>,
     /// Whether the sweep enforces all minimums, however short it is.
@@ -188,7 +190,7 @@ pub(crate) struct Unmet {
     /// Whether the expectation is not enforced because the scenario has had too few runs.
     pub too_short: bool,
     /// The command for a sweep that enforces the expectation.
-    pub replay: String,
+    pub replay: CommandLine,
 }
 
 /// The totals of one scenario.

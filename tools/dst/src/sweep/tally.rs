@@ -20,9 +20,9 @@ use super::drift::Drift;
 use super::summary::{Minimums, Summary};
 use super::totals::{Row, RunError, Totals, Warning, add_excuses};
 use super::vacuous::Vacuous;
+use crate::base::command_line::CommandLine;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
-use crate::base::text;
 use crate::exec::pool::Done;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::schedule::Schedule;
@@ -109,10 +109,9 @@ impl<'a> Tally<'a> {
         if is_new {
             // No command replays such a run, but this one shows the difference again.
             let RunSubject { loaded, planted } = &self.subjects[run.scenario];
-            let path = text::quoted(loaded.scenario.path());
             let seeds = format!("{}..{}", run.seed, run.seed.saturating_add(1));
-            let replay =
-                format!("{} sweep {path} --seeds {seeds} --verify{}", text::dst(), text::planted_flags(planted));
+            let sweep = CommandLine::new("sweep", loaded.scenario.path());
+            let replay = sweep.flag("--seeds", seeds).word("--verify").planted(planted);
             self.totals.differing.add_run(RunError { replay, ..self.run_error(run, how) });
             self.totals.rows[run.scenario].differing += 1;
         }

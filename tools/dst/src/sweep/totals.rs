@@ -24,6 +24,7 @@ use super::scope::Scope;
 use super::unexercised::Unexercised;
 use super::unmatched::UnmatchedReplies;
 use super::vacuous::Vacuous;
+use crate::base::command_line::CommandLine;
 use crate::base::text;
 
 /// Everything that a sweep adds up. A change of its serialized form needs a new [`FORMAT`].
@@ -319,7 +320,7 @@ pub(crate) struct RunError {
     /// The error.
     pub what: String,
     /// The command that runs it again.
-    pub replay: String,
+    pub replay: CommandLine,
 }
 
 impl RunError {

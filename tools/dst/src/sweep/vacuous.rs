@@ -6,6 +6,7 @@
 use seedbed::Report;
 use serde::{Deserialize, Serialize};
 
+use crate::base::command_line::CommandLine;
 use crate::base::text::count;
 use crate::exec::subject::RunSubject;
 
@@ -21,7 +22,7 @@ pub(crate) struct Vacuous {
     /// What the clients of the run have tried.
     pub explanation: String,
     /// The command that replays the run.
-    pub replay: String,
+    pub replay: CommandLine,
 }
 
 impl Vacuous {

@@ -32,6 +32,12 @@ impl Time {
         Time(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
     }
 
+    /// The nearest time with three significant digits, or with whole seconds.
+    pub(crate) fn approximate(self) -> Time {
+        let unit = 10_u64.pow(self.0.checked_ilog10().unwrap_or(0).saturating_sub(2).min(9));
+        Time(self.0.saturating_add(unit / 2) / unit * unit)
+    }
+
     /// Creates a duration from nanoseconds.
     pub const fn from_nanos(nanos: u64) -> Time {
         Time(nanos)
@@ -111,6 +117,15 @@ impl fmt::Display for Time {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp(pub u64);
 
+impl Stamp {
+    /// The time with up to nine decimal places. It is not rounded, so that its digits can be searched for in a trace.
+    #[doc(hidden)]
+    pub fn truncated(self, places: usize) -> String {
+        let fraction = format!("{:09}", self.0 % 1_000_000_000);
+        format!("{}.{fraction:.places$}s", self.0 / 1_000_000_000)
+    }
+}
+
 impl fmt::Display for Stamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&format!("{}.{:09}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000))
@@ -183,6 +198,12 @@ fn not_a_duration<E: Error>(found: &str) -> E {
 pub struct Offset(i64);
 
 impl Offset {
+    /// As [`Time::approximate`].
+    pub(crate) fn approximate(self) -> Offset {
+        let nanos = Time(self.0.unsigned_abs()).approximate().0;
+        i64::try_from(nanos).map_or(self, |nanos| Offset(self.0.signum() * nanos))
+    }
+
     /// Returns the offset in nanoseconds. A positive offset is ahead of true time.
     pub fn nanos(self) -> i64 {
         self.0

@@ -15,6 +15,7 @@ use super::judge::{Cutoff, Judge};
 use super::passes::{self, Context, Pass};
 use super::size::Size;
 use super::triggers::{self, Necessity};
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 
 /// The result of a search.
@@ -123,7 +124,7 @@ fn first_case(original: &Original, judge: &mut Judge<'_>) -> Result<(Case, Repor
     let identity = judge.identity;
     Err(BadInput::error(
         format!("shrinking cannot preserve the failure `{identity}`, which depends on the exact timing of the faults"),
-        "shrink another failing seed, or save this run unchanged with `cargo dst replay --keep FILE --freeze`",
+        format!("shrink another failing seed, or save this run unchanged with `{DST} replay --keep FILE --freeze`"),
     ))
 }
 

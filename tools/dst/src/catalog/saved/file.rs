@@ -3,7 +3,6 @@
 //! The file may be committed, so all its paths are relative to the project.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -37,7 +36,7 @@ pub(crate) fn with_replay(scenario: &str, replay: &Replay) -> String {
 ///
 /// If the format is unknown.
 pub(crate) fn check_format(file: &Path) -> Result<()> {
-    let source = fs::read_to_string(file).unwrap_or_default();
+    let source = files::read_text(file).unwrap_or_default();
     value_span(&source, "format").map_or(Ok(()), |span| format::check(&source[span], Replay::FORMAT, file))
 }
 
@@ -152,7 +151,7 @@ fn relative(file: &Path, directory: &Path) -> PathBuf {
 ///
 /// If the file cannot be read or written, or no longer has a digest.
 pub(crate) fn record_digest(file: &Path, digest: &str) -> Result<()> {
-    let mut source = fs::read_to_string(file).with_context(|| format!("cannot read `{}`", file.display()))?;
+    let mut source = files::read_text(file).with_context(|| format!("cannot read `{}`", file.display()))?;
     // A frozen run has its world digest under another key.
     let key = ["digest", "frozen"].into_iter().find(|key| value_span(&source, key).is_some());
     let key = key.with_context(|| format!("`{}` no longer has a digest", file.display()))?;

@@ -8,7 +8,7 @@ use seedbed::probe::{PROBES, Probe, ProbeKind};
 use seedbed::scenario::{Diagnostic, ScenarioError, Source, suggest};
 use seedbed::system::PlantedInfo;
 
-use crate::base::text;
+use crate::base::command_line::DST;
 use crate::catalog::registry::{self, Entry, Registry};
 use crate::catalog::scenarios;
 
@@ -49,7 +49,7 @@ fn of_system(entry: &Entry<'_>) -> Option<ScenarioError> {
     let mut problems: Vec<Diagnostic> = description.errors().into_iter().map(Diagnostic::error).collect();
     // The scenarios are checked only if this project has some for the system. They are not checked in an installed
     // `dst`, which runs in other projects, where a directory such as `scenarios/kv` is unrelated to its systems.
-    if scenarios::has_directory(&description.name) && text::dst() == text::ALIAS {
+    if scenarios::has_directory(&description.name) && DST.is_alias() {
         problems.extend(description.planted.iter().flat_map(|bug| scenarios_of(bug, &description.name)));
     }
     let name = format!("system {}", description.name);

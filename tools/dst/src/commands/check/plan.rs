@@ -10,6 +10,7 @@ use seedbed::{Phase, Planned, RunError, Stamp, Time, main_begins, timeline};
 use serde_json::json;
 
 use super::CheckArgs;
+use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::catalog::registry::Registry;
 use crate::catalog::scenarios::{self, Loaded, Scope};
@@ -24,7 +25,7 @@ use crate::report::run;
 pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let seed = args.seed.unwrap_or(0);
     let [path] = &scenarios::find(&args.scenarios, Scope::All)?[..] else {
-        let help = "specify one scenario file: cargo dst check --plan SCENARIO --seed 17";
+        let help = format!("specify one scenario file: `{DST} check --plan SCENARIO --seed 17`");
         return Err(BadInput::error("--plan requires exactly one scenario", help));
     };
     let loaded = scenarios::load_one(path, registry).map_err(BadScenarios::from)?;

@@ -72,7 +72,14 @@ mod tests {
         let mut partitions = Partitions::default();
         let fault = |class, sides: &[&[&str]]| {
             let targets = sides.iter().map(|side| side.iter().map(|node| (*node).to_owned()).collect()).collect();
-            Box::new(Fault { class, targets, is_instant: false, message: None, description: String::new() })
+            Box::new(Fault {
+                class,
+                targets,
+                is_instant: false,
+                message: None,
+                description: String::new(),
+                brief: String::new(),
+            })
         };
         let partition = fault(FaultClass::Partition, &[&["node-0", "client-0"], &["node-1", "client-1", "client-2"]]);
         partitions.note(5, Payload::Fault(fault(FaultClass::PowerLoss, &[&["node-0"]])));

@@ -7,10 +7,10 @@ use anyhow::Result;
 use seedbed::Report;
 use serde_json::json;
 
-use super::ExplainArgs;
+use super::{ExplainArgs, trace_files};
 use crate::analysis::nearest;
-use crate::base::exit::{BadInput, Exit};
-use crate::base::files;
+use crate::base::exit::Exit;
+use crate::base::lines::Lines;
 use crate::catalog::registry::Registry;
 use crate::catalog::saved::name::RunName;
 use crate::commands::console::Console;
@@ -72,8 +72,8 @@ pub(super) fn print(
             let other_run = RunArgs { seed: Some(seed.clone()), ..run.clone() };
             trace_both(run, &other_run, registry, console, batch)?
         }
-        Other::File(file) => match read_traces(&run.scenario, file)? {
-            Some(both) => both,
+        Other::File(file) => match trace_files::read_both(&run.scenario, file)? {
+            Some([first, second]) => [of_file(&run.scenario, first), of_file(file, second)],
             None => {
                 let other_run = RunArgs { scenario: file.clone(), seed: None, ..run.clone() };
                 trace_both(run, &other_run, registry, console, batch)?
@@ -86,9 +86,15 @@ pub(super) fn print(
         console.json(&json!({ "type": "diff", "runs": [first.name, second.name], "divergence": divergence }))?;
     } else {
         let text = divergence.map_or("both have the same events\n".to_owned(), |divergence| divergence.text());
-        console.print(&format!("first   {}\nsecond  {}\n\n{text}", first.name, second.name))?;
+        // The name of the nearest run may be the command that replays it.
+        let names = Lines::from("first   ") + Lines::command(first.name) + "\nsecond  " + Lines::command(second.name);
+        console.print(names + "\n\n" + text)?;
     }
     Ok(first.exit.max(second.exit))
+}
+
+fn of_file(file: &Path, trace: Trace) -> Compared {
+    Compared { name: file.display().to_string(), trace, exit: Exit::Passed }
 }
 
 /// Traces two runs that the command line names.
@@ -134,54 +140,4 @@ fn trace_with_nearest(
 /// process, so a run must be traced before the next one is resolved.
 fn record_trace(task: Task<'_>, seed: u64, batch: &Batch) -> Result<(Trace, Box<Report>)> {
     batch.with_runner(&[task], |runner| Trace::record(runner, Run { scenario: 0, seed }))
-}
-
-/// Reads two trace files. Returns `None` if neither file is a trace.
-fn read_traces(first: &Path, second: &Path) -> Result<Option<[Compared; 2]>> {
-    let first = read_trace(first)?;
-    let second = read_trace(second)?;
-    match (first, second) {
-        (None, None) => Ok(None),
-        (Some(first), Some(second)) => Ok(Some([first, second])),
-        _ => Err(BadInput::error(
-            "a trace can only be compared with another trace",
-            "specify either two traces or two runs",
-        )),
-    }
-}
-
-/// Reads a file if it is a trace: it begins with a time, or is the output of `dst replay --trace`. A damaged trace is
-/// an error.
-fn read_trace(path: &Path) -> Result<Option<Compared>> {
-    let Ok(text) = files::read_text(path) else { return Ok(None) };
-    let name = path.display().to_string();
-    let help = "`cargo dst replay --trace` prints a complete trace, without --json";
-    if text.starts_with("{\"") && text.lines().count() > 1 {
-        return Err(BadInput::error(format!("expected a trace in text, but `{name}` has lines of JSON"), help));
-    }
-    let text = events_of_replay(&text).unwrap_or(&text);
-    if !begins_with_time(text) {
-        return Ok(None);
-    }
-
-    if !text.ends_with('\n') {
-        return Err(BadInput::error(format!("the trace `{name}` is truncated at line {}", text.lines().count()), help));
-    }
-    if let Some(index) = text.lines().position(|line| !begins_with_time(line)) {
-        return Err(BadInput::error(format!("line {} of the trace `{name}` is not an event", index + 1), help));
-    }
-    Ok(Some(Compared { name, trace: Trace::read(text), exit: Exit::Passed }))
-}
-
-/// The events in the output of `dst replay --trace`, which are the paragraph after its header. Returns `None` for any
-/// other text.
-fn events_of_replay(text: &str) -> Option<&str> {
-    let (_header, rest) = text.split_once("\n\n").filter(|(header, _)| header.starts_with("scenario  "))?;
-    Some(rest.find("\n\n").map_or(rest, |end| &rest[..=end]))
-}
-
-/// Whether the first word of a text is a time such as `0.001000000s`.
-fn begins_with_time(text: &str) -> bool {
-    let first_word = text.split_whitespace().next().unwrap_or_default();
-    first_word.strip_suffix('s').is_some_and(|seconds| seconds.parse::<f64>().is_ok())
 }

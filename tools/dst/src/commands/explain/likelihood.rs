@@ -66,7 +66,7 @@ pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Conso
     if args.json {
         console.json(&to_json(&chart))?;
     } else {
-        console.print(&chart.text())?;
+        console.print(chart.text())?;
     }
     Ok(origin.exit())
 }

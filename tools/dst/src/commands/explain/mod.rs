@@ -2,6 +2,7 @@
 
 mod diff;
 mod likelihood;
+mod trace_files;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -123,7 +124,7 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
         file.write(html)?;
         console.print(&format!("page: {}\n", text::quoted(&path.display().to_string())))?;
     } else {
-        console.print(&Narrative::new(&run).text())?;
+        console.print(Narrative::new(&run).text())?;
     }
 
     // If the failure follows a power loss, report the file systems on which it still occurs.
@@ -131,7 +132,7 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
     let batch = Batch { observer, ..batch };
     match file_systems::of(&run.report, &origin.subject.task(), &batch)? {
         Some(Loss::Irrelevant) => console.print(LOSS_IS_IRRELEVANT)?,
-        Some(Loss::Needed(found)) => console.print(&paragraph(&found))?,
+        Some(Loss::Needed(found)) => console.print(paragraph(&found))?,
         None => {}
     }
     Ok(origin.exit())

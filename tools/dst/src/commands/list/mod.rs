@@ -10,6 +10,7 @@ use owo_colors::OwoColorize;
 use seedbed::scenario::{ScenarioError, What, suggest};
 use serde::Serialize;
 
+use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::text;
 use crate::catalog::programs;
@@ -185,9 +186,11 @@ impl Listing<'_> {
             text += &format!("\n{}\n", title.bold());
             text += &text::list(width, "", 2, names.iter().map(|&name| name.to_owned()), ", ");
         }
-        text + "\n`cargo dst list SYSTEM` describes a system, and `cargo dst list PATH` lists the scenarios in a \
+        text + &format!(
+            "\n`{DST} list SYSTEM` describes a system, and `{DST} list PATH` lists the scenarios in a \
                 directory.\n\
-                To test a server, start with `cargo dst new scenario --help`.\n"
+                To test a server, start with `{DST} new scenario --help`.\n"
+        )
     }
 
     /// One line for each scenario: its path and its description.

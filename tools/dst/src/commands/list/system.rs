@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::widest;
+use crate::base::command_line::DST;
 use crate::base::text;
 use crate::catalog::registry::Entry;
 use crate::catalog::scenarios;
@@ -69,7 +70,7 @@ impl<'a> System<'a> {
             }
         }
         if scenarios::has_directory(&system.name) {
-            text += &format!("\n`cargo dst list {}/{}` lists its scenarios.\n", scenarios::DIRECTORY, system.name);
+            text += &format!("\n`{DST} list {}/{}` lists its scenarios.\n", scenarios::DIRECTORY, system.name);
         }
         text
     }

@@ -17,8 +17,10 @@ use toml::{Table, Value, toml};
 use twox_hash::XxHash3_64;
 
 use self::script::{Host, Needs};
+use crate::base::command_line::CommandLine;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files;
+use crate::base::lines::Lines;
 use crate::base::output::{self, Destination};
 use crate::catalog::programs;
 use crate::catalog::registry::Registry;
@@ -360,10 +362,8 @@ pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Consol
     Destination::check(&file, output::Kind::Scenario)?.write(text)?;
     console.say(&format!("the scenario is {}\n", file.display()));
     if test.log_stderr > 0 {
-        console.say(&format!(
-            "to see the output and the messages of a run: cargo dst replay {} 0 --trace\n",
-            file.display()
-        ));
+        let replay = CommandLine::new("replay", &file).word(0).word("--trace");
+        console.say(Lines::from("to see the output and the messages of a run: ") + replay + "\n");
     }
 
     sweep.scenarios = vec![file];

@@ -17,7 +17,9 @@ use clap::{Args, Subcommand};
 use seedbed::scenario::{Part, suggest};
 
 use self::system::{Harness, Workspace};
+use crate::base::command_line::{CommandLine, DST};
 use crate::base::exit::{BadInput, Exit};
+use crate::base::lines::Lines;
 use crate::base::output::{self, Destination, Kind};
 use crate::base::{files, text};
 use crate::catalog::presets::presets;
@@ -170,7 +172,7 @@ fn find_template<'a>(system: &str, registry: &'a Registry<'_>) -> Result<Templat
     } else if system == programs::SYSTEM {
         Ok(Template::Command)
     } else if system == "maelstrom" {
-        let help = "`cargo dst maelstrom --output FILE` generates a scenario from Maelstrom's options";
+        let help = format!("`{DST} maelstrom --output FILE` generates a scenario from Maelstrom's options");
         Err(BadInput::error("the system `maelstrom` has no scenario template", help))
     } else {
         let known = registry.names().chain([programs::SYSTEM]).chain(presets().names().map(|name| name as &str));
@@ -250,14 +252,13 @@ fn write_scenario(
 
     let path = text::quoted(&file.display().to_string());
     // The sweep of an application ends by itself.
-    let extent = if matches!(template, Template::ComposeFile) { "" } else { " --for 2m" };
-    console.print(&format!(
-        "wrote {path}\n\n\
-         edit it, then:\n  \
-         cargo dst check {path}\n  \
-         cargo dst replay {path} 1\n  \
-         cargo dst sweep {path}{extent}\n"
-    ))?;
+    let extent = (!matches!(template, Template::ComposeFile)).then_some("2m");
+    let check = CommandLine::new("check", &file);
+    let replay = check.with_subcommand("replay").word(1);
+    let sweep = check.with_subcommand("sweep").flags("--for", extent);
+    let mut text = Lines::from(format!("wrote {path}\n\nedit it, then:\n"));
+    text.extend([check, replay, sweep].map(|command| Lines::from("  ") + command + "\n"));
+    console.print(text)?;
     Ok(Exit::Passed)
 }
 
@@ -267,13 +268,12 @@ fn write_preset(name: &str, console: &Console) -> Result<Exit> {
         return Err(BadInput::error(format!("unknown preset `{name}`"), help));
     }
     write_directory(&Path::new("presets").join(name), presets::files(name)?)?;
-    console.print(&format!(
-        "wrote presets/{name}\n\n\
-         edit it, then:\n  \
-         cargo dst sweep presets/{name}/{name}.toml --for 2m\n\
-         a scenario in scenarios/{name} can build on it with:\n  \
-         extends = \"../../presets/{name}/{name}.toml\"\n"
-    ))?;
+    let file = format!("presets/{name}/{name}.toml");
+    let sweep = CommandLine::new("sweep", &file).flag("--for", "2m");
+    let text = Lines::from(format!("wrote presets/{name}\n\nedit it, then:\n  ")) + sweep;
+    console.print(
+        text + format!("\na scenario in scenarios/{name} can build on it with:\n  extends = \"../../{file}\"\n"),
+    )?;
     Ok(Exit::Passed)
 }
 
@@ -313,7 +313,7 @@ fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
         }
     };
     // Inside the new crate the command is always Cargo's alias, because only that build has the new system.
-    console.print_verbatim(&format!(
+    console.print_unwrapped(&format!(
         "wrote {directory}\n\n\
          the crate is ready to run, and has a planted bug to find:\n  \
          cd {directory}\n  \

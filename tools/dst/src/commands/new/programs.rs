@@ -8,6 +8,7 @@ use include_dir::{Dir, include_dir};
 use seedbed::scenario::{Part, ScenarioFile};
 use toml::{Table, toml};
 
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 
 /// The name of the system that needs a command.
@@ -86,8 +87,9 @@ pub(super) fn for_command(server: &ServerArgs) -> Result<ScenarioFile> {
 }
 
 fn missing_server() -> anyhow::Error {
-    let help =
-        "specify the server's port and command line: cargo dst new scenario programs NAME --port 8080 -- my-server";
+    let help = format!(
+        "specify the server's port and command line: `{DST} new scenario programs NAME --port 8080 -- my-server`"
+    );
     BadInput::error("expected the command of a server, found none", help)
 }
 

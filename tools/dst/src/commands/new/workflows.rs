@@ -9,6 +9,7 @@ use anyhow::Result;
 use clap::Args;
 
 use super::system::{self, Harness};
+use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::output::{self, Destination, Kind};
 use crate::catalog::registry::Registry;
@@ -109,7 +110,7 @@ fn check_scenarios(registry: &Registry<'_>) -> Result<()> {
         }
     }
     let title = format!("expected a scenario of programs in `{}`, found only native systems", scenarios::DIRECTORY);
-    Err(BadInput::error(title, "a crate created by `cargo dst new system` has its own workflows"))
+    Err(BadInput::error(title, format!("a crate created by `{DST} new system` has its own workflows")))
 }
 
 /// The options of `cargo install` that select the source of `dst`.

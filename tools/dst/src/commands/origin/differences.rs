@@ -17,7 +17,8 @@ use seedbed::host::{Executables, HostFiles, Places};
 use seedbed::scenario::{Draft, Replay};
 
 use super::Origin;
-use crate::base::text;
+use crate::base::command_line::CommandLine;
+use crate::base::lines::Lines;
 use crate::catalog::inputs::changes::{self, Change, ChangeKind};
 use crate::catalog::inputs::{self, Inputs};
 use crate::catalog::saved::file::{BUILD, VERSION};
@@ -52,11 +53,11 @@ impl Origin<'_> {
     }
 
     /// Says that saved inputs are used, and which of them have changed since. It is empty if today's are used.
-    pub(super) fn announcement(&self) -> String {
+    pub(super) fn announcement(&self) -> Lines {
         let copies = Executables::provided().copies;
         let mut changes = self.changed_sources();
         if copies.is_none() && changes.is_empty() {
-            return String::new();
+            return Lines::default();
         }
         if let Some(copies) = &copies {
             for change in changed_files(&copies.files, &copies.places) {
@@ -66,10 +67,10 @@ impl Origin<'_> {
             }
         }
 
-        let mut text = match &self.bundle {
+        let mut text = Lines::from(match &self.bundle {
             Some(bundle) => format!("using the inputs stored in `{}`", bundle.display()),
             None => "using the saved inputs of this run".to_owned(),
-        };
+        });
         // If `dst` builds a program, only the executable was saved. An edit of its source code is then not among the
         // changes, so the user must be told that the old build runs.
         let executables = &self.subject.loaded.entry.description.executables;
@@ -81,7 +82,8 @@ impl Origin<'_> {
         text += if changes.is_empty() { "\n" } else { "; since then:\n" };
         text += &changes::list(&changes);
         if is_built || !changes.is_empty() {
-            text += &format!("--current-build uses the current files; to test a fix: {}\n", self.command("retest"));
+            text +=
+                Lines::from("--current-build uses the current files; to test a fix: ") + self.command("retest") + "\n";
         }
         text
     }
@@ -203,30 +205,25 @@ impl Origin<'_> {
     }
 
     /// The message for a replay whose digest is `found`, and not the recorded one.
-    pub(super) fn describe_other_run(&self, record: &Replay, found: &str, difference: &str) -> String {
+    pub(super) fn describe_other_run(&self, record: &Replay, found: &str, difference: &str) -> Lines {
         let expected = name::recorded(record).unwrap_or_default();
         let title = "NOT THE SAME RUN".yellow().bold().to_string();
-        let mut text = format!("{title}: expected the digest {expected}, found {found}\n  {difference}\n");
+        let mut text = Lines::from(format!("{title}: expected the digest {expected}, found {found}\n  {difference}\n"));
         if let Some(command) = self.replay_with_saved_executable() {
-            text += &format!(
-                "  the executable that made the run is saved, and can also shrink and explain it:\n    {command}\n"
-            );
+            text += "  the executable that made the run is saved, and can also shrink and explain it:\n";
+            text += Lines::from("    ") + command + "\n";
         }
-        text += &format!("  one run does not show that a bug is fixed; a search does: {}\n", self.command("retest"));
-        text
+        text + "  one run does not show that a bug is fixed; a search does: " + self.command("retest") + "\n"
     }
 
     /// The command that repeats a native run with the code that it had, if that is another build and is in the store.
-    fn replay_with_saved_executable(&self) -> Option<String> {
+    fn replay_with_saved_executable(&self) -> Option<CommandLine> {
         let run = self.stored.as_ref()?;
         let copy = store::copy_of(run.executable.as_ref().filter(|it| !it.is_running())?)?;
-        let [copy, scenario] = [&copy, &self.args.scenario].map(|path| text::quoted(&path.to_string_lossy()));
+        let command = CommandLine::new("replay", &self.args.scenario).of_program(&copy);
         // The file of a saved run has its own seed and planted bugs.
-        let name = match &self.args.seed {
-            Some(name) => format!(" {name}{}", text::planted_flags(&run.replay.planted)),
-            None => String::new(),
-        };
-        Some(format!("{copy} replay {scenario}{name}"))
+        let Some(name) = &self.args.seed else { return Some(command) };
+        Some(command.word(name).planted(&run.replay.planted))
     }
 }
 

@@ -9,6 +9,7 @@ use toolchains::test::variables::RUST_LOG;
 
 use super::Origin;
 use crate::analysis::shrink::values::set_at;
+use crate::base::command_line::CommandLine;
 use crate::base::exit::BadScenarios;
 use crate::base::text;
 use crate::catalog::registry::Registry;
@@ -48,9 +49,9 @@ impl<'a> Origin<'a> {
         }
     }
 
-    /// What precedes a command for this run in a shell.
-    pub(super) fn assignment_of_rust_log(&self) -> String {
-        self.new_rust_log.as_ref().map_or(String::new(), |value| format!("{RUST_LOG}={} ", text::quoted(value)))
+    /// Gives a command for this run the same logs.
+    pub(super) fn with_rust_log(&self, command: CommandLine) -> CommandLine {
+        command.variable(RUST_LOG, self.new_rust_log.clone())
     }
 
     /// Says whether a run with other logs still has the saved failure, and returns the difference if not.

@@ -26,7 +26,9 @@ use seedbed::host::{Executables, Fallback};
 use seedbed::scenario::{Draft, Replay, ScenarioFile, Source};
 
 use crate::analysis::failing::FailingRun;
+use crate::base::command_line::{CommandLine, DST};
 use crate::base::exit::{BadInput, BadScenarios, Exit};
+use crate::base::lines::Lines;
 use crate::base::output::Destination;
 use crate::base::{files, text};
 use crate::catalog::inputs::{self, Inputs};
@@ -131,7 +133,7 @@ impl<'a> Origin<'a> {
             new_rust_log: None,
         };
         if !is_current {
-            console.say(&origin.announcement());
+            console.say(origin.announcement());
         }
         Ok(origin)
     }
@@ -223,13 +225,10 @@ impl<'a> Origin<'a> {
     }
 
     /// The command that applies a subcommand to this run.
-    pub(crate) fn command(&self, subcommand: &str) -> String {
+    pub(crate) fn command(&self, subcommand: &str) -> CommandLine {
         let RunArgs { scenario, seed, planted, build } = &self.args;
-        let scenario = text::quoted(&scenario.to_string_lossy());
-        let seed = seed.as_ref().map_or(String::new(), |name| format!(" {name}"));
-        let build = if build.is_current && subcommand != "retest" { " --current-build" } else { "" };
-        let logs = self.assignment_of_rust_log();
-        format!("{logs}{} {subcommand} {scenario}{seed}{}{build}", text::dst(), text::planted_flags(&planted.names))
+        let build = (build.is_current && subcommand != "retest").then_some("--current-build");
+        self.with_rust_log(CommandLine::new(subcommand, scenario).words(seed).planted(&planted.names).words(build))
     }
 
     /// Compares a replay with the run that was named. If their digests differ, tells the user, and returns the first
@@ -246,7 +245,7 @@ impl<'a> Origin<'a> {
         let found = name::differing_digest(record, report)?;
         self.is_other_run.set(true);
         let difference = self.first_difference(report);
-        console.say(&self.describe_other_run(record, &found, &difference));
+        console.say(self.describe_other_run(record, &found, &difference));
         Some(difference)
     }
 
@@ -395,7 +394,10 @@ fn file_to_load(path: &Path) -> Result<PathBuf> {
         return Ok(scenario);
     }
     let title = format!("`{}` is a directory, but not a bundle: it has no `{SCENARIO}`", path.display());
-    Err(BadInput::error(title, "specify a directory that `cargo dst sweep --bundles` wrote, or a scenario and a seed"))
+    Err(BadInput::error(
+        title,
+        format!("specify a directory that `{DST} sweep --bundles` wrote, or a scenario and a seed"),
+    ))
 }
 
 /// The directory of a file, if that is a bundle with inputs.
@@ -488,8 +490,8 @@ fn seed_and_planted(args: &RunArgs, loaded: &Loaded<'_>) -> Result<(u64, Vec<Str
         (None, Some(replay)) => (replay.seed, given),
         (None, None) => {
             let title = format!("expected a seed after the scenario `{path}`, found none");
-            let help =
-                format!("for example: cargo dst replay {path} 17; to find a failing seed: cargo dst sweep {path}");
+            let help = Lines::from("for example: ") + CommandLine::new("replay", &path).word(17);
+            let help = help + "\n  to find a failing seed: " + CommandLine::new("sweep", path);
             return Err(BadInput::error(title, help));
         }
     };

@@ -72,7 +72,7 @@ pub(super) fn run(
     };
 
     if !args.json {
-        console.print(&kept.text(file.path()))?;
+        console.print(kept.text(file.path()))?;
     }
     let has_planted = !origin.subject.planted.is_empty();
     console.say(&kept.warning(file.path(), report.outcome == Outcome::Pass, has_planted));

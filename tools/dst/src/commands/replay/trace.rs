@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use anyhow::Result;
 use seedbed::system::Description;
 use seedbed::trace::{Kind, Payload, Record};
-use serde_json::json;
 
 use super::breakpoint::Breakpoint;
 use super::{ReplayArgs, names};
 use crate::commands::console::Console;
+use crate::exec::divergence::PrintedRecord;
 use crate::exec::worker::capture::{Capture, Item};
 use crate::report::run::trace_line;
 
@@ -89,7 +89,7 @@ impl Tracer {
             if args.json {
                 console.json(&object(record))
             } else {
-                console.print_verbatim(&trace_line(record, self.width))
+                console.print_unwrapped(&trace_line(record, self.width))
             }
         };
         if is_wanted && let Err(error) = print() {
@@ -120,7 +120,6 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn object(record: &Record) -> serde_json::Value {
-    let Record { at_ns, node, kind, text, .. } = record;
-    json!({ "type": "record", "at_ns": at_ns, "node": node, "kind": kind, "text": text })
+fn object(record: &Record) -> PrintedRecord {
+    PrintedRecord { at_ns: record.at_ns, node: record.node.clone(), kind: record.kind, text: record.text.clone() }
 }

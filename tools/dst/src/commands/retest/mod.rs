@@ -122,7 +122,7 @@ pub(crate) fn run(args: &RetestArgs, registry: &Registry<'_>, console: &Console,
     if args.json {
         console.json(&result.json())?;
     } else {
-        console.print(&result.text())?;
+        console.print(result.text())?;
     }
     Ok(result.exit())
 }

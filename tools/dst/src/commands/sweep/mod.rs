@@ -18,7 +18,9 @@ use anyhow::Result;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 
+use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, Exit};
+use crate::base::lines::Lines;
 use crate::base::seeds::SeedSet;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
@@ -150,14 +152,14 @@ impl SweepArgs {
 pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     if args.cluster.print {
         if args.coverage.lcov().is_some() {
-            let help = "use --coverage without a file here, and give the file to `cargo dst merge`";
+            let help = format!("use --coverage without a file here, and give the file to `{DST} merge`");
             return Err(BadInput::error("--print runs nothing, so it cannot write the file of --coverage", help));
         }
         let batch = args.parallel.batch(workers, console);
         let job = Sweep::new(args.options()?, registry, &batch)?.job_file(&batch)?;
-        console.print_verbatim(&job.text)?;
-        console.say(&format!("submit this file: {} FILE\n", job.submit_command));
-        console.say(&format!("when the job has finished: {}\n", job.merge_command));
+        console.data(&job.text)?;
+        console.say(Lines::from("submit this file: ") + Lines::command(format!("{} FILE", job.submit_command)) + "\n");
+        console.say(Lines::from("when the job has finished: ") + job.merge_command + "\n");
         return Ok(Exit::Passed);
     }
     args.reports.of(registry, console, args.coverage.lcov(), |files| {

@@ -8,6 +8,7 @@ use seedbed::Report;
 use seedbed::scenario::ScenarioError;
 use serde_json::json;
 
+use crate::base::command_line::CommandLine;
 use crate::base::exit::BadScenarios;
 use crate::commands::console::Console;
 use crate::commands::error;
@@ -73,8 +74,8 @@ impl Listener for Output<'_> {
         Ok(())
     }
 
-    fn found(&self, signature: &str, seed: u64, replay: &str) {
-        self.console.say(&announcement(signature, seed, replay));
+    fn found(&self, signature: &str, seed: u64, replay: &CommandLine) {
+        self.console.say(announcement(signature, seed, replay));
     }
 
     fn bad_scenario(&self, error: ScenarioError, seed: u64) {

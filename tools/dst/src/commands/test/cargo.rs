@@ -8,6 +8,7 @@ use anyhow::Result;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
 
 use super::plan::{DEFAULT_TIME_LIMIT, Plan, Stop};
+use crate::base::command_line::DST;
 use crate::report::test::LibtestStyle;
 use crate::sweep::test::cargo::{Cargo, Ignored};
 
@@ -77,7 +78,7 @@ pub(super) struct CargoFlags {
 
 /// The arguments after `--`.
 #[derive(Debug, Parser)]
-#[command(name = "cargo dst test --", no_binary_name = true)]
+#[command(name = "dst test --", no_binary_name = true)]
 struct Libtest {
     filters: Vec<String>,
     /// Match test names exactly
@@ -129,8 +130,10 @@ impl CargoFlags {
             shows_output: libtest.nocapture,
             stop: Stop::AfterSuite,
             omits_doctests: self.selection.is_empty(),
-            help_if_none: "`cargo dst test -- --list` shows the tests; in a Cargo workspace, a command after `--` \
-                           needs a path, such as `./run-tests` or `/bin/sh`",
+            help_if_none: format!(
+                "`{DST} test -- --list` shows the tests; in a Cargo workspace, a command after `--` \
+                           needs a path, such as `./run-tests` or `/bin/sh`"
+            ),
         })
     }
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 
 /// The frameworks.
@@ -62,13 +63,13 @@ pub(super) fn choose(given: Given<'_>, directory: &Path) -> Result<Kind> {
         (None, Some(_)) => Ok(Kind::Go),
         (None, None) if has_cargo && has_go => Err(BadInput::error(
             "expected a Cargo workspace or a Go module, found both",
-            "write `cargo dst test --tests` for Rust, or `cargo dst test ./...` for Go",
+            format!("write `{DST} test --tests` for Rust, or `{DST} test ./...` for Go"),
         )),
         (None, None) if has_cargo => Ok(Kind::Cargo),
         (None, None) if has_go => Ok(Kind::Go),
         (None, None) => Err(BadInput::error(
             format!("expected a Cargo.toml or a go.mod in `{}` or above it, found neither", directory.display()),
-            "change to the directory of a project, or specify a command: `cargo dst test -- ./run-tests`",
+            format!("change to the directory of a project, or specify a command: `{DST} test -- ./run-tests`"),
         )),
     }
 }

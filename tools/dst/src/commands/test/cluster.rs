@@ -74,7 +74,7 @@ impl ClusterTest {
             shows_output: self.shows_output,
             stop: Stop::AfterTest,
             omits_doctests: false,
-            help_if_none: "run `cargo test` again, since the executable has changed",
+            help_if_none: "run `cargo test` again, since the executable has changed".to_owned(),
         })
     }
 

@@ -6,6 +6,7 @@ use anyhow::Result;
 use clap::{Arg, Args};
 
 use super::plan::{MAX_TIME_LIMIT, Plan, Stop};
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 use crate::report::test::GoStyle;
 use crate::sweep::test::go::Go;
@@ -132,7 +133,9 @@ impl GoFlags {
             shows_output: is_verbose,
             stop: if self.failfast == Some(true) { Stop::AfterTest } else { Stop::Never },
             omits_doctests: false,
-            help_if_none: "`cargo dst test -list . ./...` lists the tests, and `-v` shows why they skip themselves",
+            help_if_none: format!(
+                "`{DST} test -list . ./...` lists the tests, and `-v` shows why they skip themselves"
+            ),
         }
     }
 }

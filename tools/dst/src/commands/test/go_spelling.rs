@@ -6,6 +6,7 @@ use std::ffi::OsString;
 
 use anyhow::Result;
 
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 
 /// The flags of Go for which `dst test` has one of its own.
@@ -98,7 +99,7 @@ fn long_flag<'a>(
     if has_two_dashes || is_of_cargo || name.len() < 2 || !name.starts_with(char::is_alphabetic) {
         return Ok(None);
     }
-    let help = "if your Go tests define it, write it after `-args`; `cargo dst test --help` lists the flags";
+    let help = format!("if your Go tests define it, write it after `-args`; `{DST} test --help` lists the flags");
     Err(BadInput::error(format!("`dst test` has no flag `{flag}`"), help))
 }
 

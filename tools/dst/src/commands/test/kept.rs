@@ -68,7 +68,7 @@ impl Execution<'_> {
             FurtherSeeds::Inconclusive { reason } => (Exit::Inconclusive, format!("INCONCLUSIVE {path}: {reason}")),
             FurtherSeeds::NotRun => (Exit::Inconclusive, format!("INCONCLUSIVE {path}: interrupted")),
         };
-        self.console.print_verbatim(&format!("{line}\n"))?;
+        self.console.print_unwrapped(&format!("{line}\n"))?;
         Ok(exit)
     }
 }

@@ -226,7 +226,7 @@ impl TestArgs {
             shows_output: true,
             stop: Stop::Never,
             omits_doctests: false,
-            help_if_none: "see \"Supported software\" in the Seedbed book",
+            help_if_none: "see \"Supported software\" in the Seedbed book".to_owned(),
         })
     }
 
@@ -313,6 +313,6 @@ fn run_and_report(args: &TestArgs, execution: &Execution<'_>) -> Result<Exit> {
         return Err(error);
     }
     Ok(reports::finish(summary, &files, lcov, console, |summary| {
-        console.print_verbatim(&plan.style.conclusion(&Counts::of(tests), summary, console.width()))
+        console.print_unwrapped(&plan.style.conclusion(&Counts::of(tests), summary, console.width()))
     }))
 }

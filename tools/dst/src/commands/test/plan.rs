@@ -50,7 +50,7 @@ pub(super) struct Plan {
     /// Whether `cargo test` with the same flags would run doctests.
     pub omits_doctests: bool,
     /// What to do if no test has run.
-    pub help_if_none: &'static str,
+    pub help_if_none: String,
 }
 
 /// When a failure ends the command.
@@ -95,7 +95,7 @@ impl Execution<'_> {
     pub(super) fn list(&self) -> Result<()> {
         let mut suites = self.suites()?;
         self.keep_shard(&mut suites)?;
-        suites.iter().try_for_each(|suite| self.console.print_verbatim(&self.plan.style.list(suite)))
+        suites.iter().try_for_each(|suite| self.console.print_unwrapped(&self.plan.style.list(suite)))
     }
 
     /// Runs the tests. `request` is that of all shards together, of which this may be one.
@@ -122,7 +122,7 @@ impl Execution<'_> {
         } else if suites.iter().all(|suite| self.selections(suite).is_empty()) {
             let Counts { ignored, skipped, .. } = Counts::of(all.iter().flat_map(|results| &results.tests));
             let title = format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped");
-            return Err(BadInput::error(title, self.plan.help_if_none));
+            return Err(BadInput::error(title, &self.plan.help_if_none));
         }
         Ok(Executed { whole, suites: all, error: None })
     }
@@ -247,7 +247,7 @@ impl Execution<'_> {
     /// is known.
     fn run_suite(&self, suite: &Suite, lasts: Option<Duration>, whole: &RefCell<Whole>) -> Result<Results> {
         let Execution { plan, settings, console, .. } = *self;
-        console.print_verbatim(&plan.style.header(suite))?;
+        console.print_unwrapped(&plan.style.header(suite))?;
         let mut results = Results { target: suite.name.clone(), tests: Vec::new(), filtered_out: suite.filtered_out };
         for ListedTest { name, left_out } in &suite.tests {
             let status = match left_out {
@@ -256,7 +256,7 @@ impl Execution<'_> {
                 Some(LeftOut::NoHarness) => TestStatus::Skipped(NO_HARNESS.to_owned()),
             };
             let result = TestResult { name: name.clone(), status, ..TestResult::default() };
-            console.print_verbatim(&plan.style.line(&result))?;
+            console.print_unwrapped(&plan.style.line(&result))?;
             results.tests.push(result);
         }
 
@@ -265,7 +265,7 @@ impl Execution<'_> {
         results.tests.extend(self.run_rounds(&cases, lasts, whole)?);
 
         results.tests.sort_by_cached_key(|result| suite.tests.iter().position(|test| test.name == result.name));
-        console.print_verbatim(&plan.style.summary(&results))?;
+        console.print_unwrapped(&plan.style.summary(&results))?;
         Ok(results)
     }
 
@@ -309,7 +309,7 @@ impl Execution<'_> {
                 report::write_bundles(bundles, &mut result, &driver)?;
             }
             progress.finished.update(|finished| finished + 1);
-            console.print_verbatim(&plan.style.line(&result))?;
+            console.print_unwrapped(&plan.style.line(&result))?;
             if stops_at_failure && matches!(result.status, TestStatus::Failed) {
                 searches.clear();
             }

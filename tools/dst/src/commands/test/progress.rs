@@ -7,6 +7,7 @@ use std::time::Instant;
 use anyhow::Result;
 use seedbed::Report;
 
+use crate::base::command_line::CommandLine;
 use crate::base::text::count;
 use crate::commands::console::Console;
 use crate::commands::progress::{Indicator, MAX_LOG_INTERVAL};
@@ -70,10 +71,10 @@ impl TestListener for Progress<'_> {
         bundles.write_early(failure, slice::from_ref(subject), Some(batch))
     }
 
-    fn found(&self, test: &str, report: &Report, replay: &str) {
+    fn found(&self, test: &str, report: &Report, replay: &CommandLine) {
         let Some(failure) = &report.failure else { return };
-        self.console.say(&announcement(&failure.signature, report.seed, replay));
+        self.console.say(announcement(&failure.signature, report.seed, replay));
         // A write error cannot be returned from here. It recurs when the result of the test is printed.
-        _ = self.console.print_verbatim(&self.style.found(test, report, replay));
+        _ = self.console.print_unwrapped(&self.style.found(test, report, replay));
     }
 }

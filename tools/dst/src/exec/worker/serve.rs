@@ -38,6 +38,7 @@ use super::protocol::{Inbox, Outbox, Reply, Request, Setup, TaskText};
 use super::task::Task;
 use super::watchdog::{self, Watchdog};
 use super::{Role, Run, RunResult, Side};
+use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, Exit};
 use crate::catalog::registry::Registry;
 
@@ -251,7 +252,7 @@ const IDLE_BYTES: usize = 100_000;
 /// Takes the socket that the parent passed as stdin. Stdin is empty afterwards, so a system cannot consume requests.
 fn connection() -> Result<UnixStream> {
     let not_a_worker =
-        || BadInput::error("`dst worker` is started by `dst sweep`", "to run scenarios: cargo dst sweep");
+        || BadInput::error("`dst worker` is started by `dst sweep`", format!("to run scenarios: `{DST} sweep`"));
     let stream = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     stream.local_addr().map_err(|_| not_a_worker())?;
     nix::unistd::dup2_stdin(File::open("/dev/null")?).context("cannot redirect standard input")?;

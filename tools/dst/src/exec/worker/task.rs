@@ -11,8 +11,8 @@ use seedbed::{DynSystem, Report, Reseed, RunError, RunOptions, Scenario};
 use toolchains::test::variables::RUST_LOG;
 
 use super::{RunResult, watchdog};
+use crate::base::command_line::CommandLine;
 use crate::base::observer::Observer;
-use crate::base::text;
 use crate::catalog::programs;
 use crate::catalog::saved::name::RunName;
 use crate::catalog::saved::store::{self, Key};
@@ -59,13 +59,9 @@ impl<'a> Task<'a> {
     }
 
     /// The command that replays one of its runs. It leaves out the seed and the planted bugs if the file has them.
-    pub(crate) fn replay_line(&self, seed: u64) -> String {
-        let command = if self.file_names_run(seed) {
-            format!("{} replay {}", text::dst(), text::quoted(self.scenario.path()))
-        } else {
-            text::replay_line(self.scenario.path(), seed, &self.planted)
-        };
-        self.with_rust_log(seed, command)
+    pub(crate) fn replay_line(&self, seed: u64) -> CommandLine {
+        let command = self.replay_command(seed);
+        if self.file_names_run(seed) { command } else { command.word(seed).planted(&self.planted) }
     }
 
     /// The value of `RUST_LOG` that the scenario of a test has saved.
@@ -78,11 +74,8 @@ impl<'a> Task<'a> {
     }
 
     /// Logging can change a run, so the command shows which logs that run had.
-    fn with_rust_log(&self, seed: u64, command: String) -> String {
-        match self.rust_log(seed) {
-            Some(value) => format!("{RUST_LOG}={} {command}", text::quoted(&value)),
-            None => command,
-        }
+    fn replay_command(&self, seed: u64) -> CommandLine {
+        CommandLine::new("replay", self.scenario.path()).variable(RUST_LOG, self.rust_log(seed))
     }
 
     /// Whether the scenario is frozen, or its table `[replay]` has this seed and the planted bugs of the task.
@@ -111,11 +104,11 @@ impl<'a> Task<'a> {
     }
 
     /// The command that replays exactly this run, from its saved inputs.
-    pub(crate) fn named_replay_line(&self, report: &Report) -> String {
+    pub(crate) fn named_replay_line(&self, report: &Report) -> CommandLine {
         let is_frozen = self.scenario.plan(report.seed).is_ok_and(|plan| plan.frozen().is_some());
         // A frozen run takes its planted bugs from its file.
         let planted: &[String] = if is_frozen { &[] } else { &self.planted };
-        self.with_rust_log(report.seed, text::replay_line(self.scenario.path(), RunName::from_report(report), planted))
+        self.replay_command(report.seed).word(RunName::from_report(report)).planted(planted)
     }
 }
 

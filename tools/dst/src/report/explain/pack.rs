@@ -17,7 +17,6 @@ use serde::Serialize;
 
 use super::damage::Damage;
 use super::narrative::diagram::Diagram;
-use super::narrative::times::with_short_durations;
 use super::series::{self, Series};
 use super::spans::{self, Span};
 use super::{exchange, labels, losses};
@@ -170,10 +169,7 @@ pub(crate) fn pack(run: &Recording, diagram: Diagram) -> std::io::Result<String>
 /// Fills in the fields that describe the run as a whole, and leaves the columns empty.
 fn overview(run: &Recording, diagram: Diagram) -> Packed<'_> {
     let crashes = losses::crashes(run);
-    let mut spans = spans::collect(run);
-    for span in &mut spans {
-        span.text = with_short_durations(&span.text);
-    }
+    let spans = spans::collect(run);
     Packed {
         nodes: &run.nodes,
         kinds: Kind::ALL.map(Kind::name).to_vec(),

@@ -57,7 +57,7 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
         ("title", escaped(&title)),
         ("verdict", verdict.to_owned()),
         ("signature", escaped(&signature)),
-        ("replay", escaped(&replay)),
+        ("replay", escaped(&replay.to_string())),
         ("tabs", render_buttons(&tabs)),
         ("panes", render_panes(&tabs)),
         ("style", STYLE.to_owned()),
@@ -193,8 +193,8 @@ fn render_violations(report: &Report) -> String {
 }
 
 fn render_likelihood_hint(run: &Recording) -> String {
-    let command = escaped(&run.command("explain"));
-    format!("<p>This command adds a chart of when the failure became inevitable:</p><pre>{command} --likelihood</pre>")
+    let command = escaped(&run.command("explain").word("--likelihood").to_string());
+    format!("<p>This command adds a chart of when the failure became inevitable:</p><pre>{command}</pre>")
 }
 
 /// Renders the draws, the faults and the digests.

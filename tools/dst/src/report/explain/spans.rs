@@ -91,7 +91,7 @@ impl SpanBuilder<'_> {
         let run = self.run;
         let node = record.node.as_deref().and_then(|name| run.node(name));
         match &record.payload {
-            Payload::Fault(fault) => self.begin(event, SpanKind::Fault, None, fault.description.clone()),
+            Payload::Fault(fault) => self.begin(event, SpanKind::Fault, None, fault.brief.clone()),
             Payload::Undo(fault) => _ = self.end(event, |span| span.fault(run) == Some(fault)),
             Payload::Boot { .. } => _ = self.end(event, |span| span.matches(SpanKind::Down, node)),
             Payload::Down(down) => {

@@ -6,6 +6,8 @@ pub(crate) mod svg;
 use seedbed::{Failure, Stamp, Stream, Time};
 
 use crate::analysis::likelihood::Sample;
+use crate::base::command_line::CommandLine;
+use crate::base::lines::Lines;
 use crate::base::text::{self, one_line};
 
 /// How wide a bar is if all runs fail.
@@ -24,12 +26,12 @@ pub(crate) struct Chart<'a> {
     /// The reseeded stream, or `None` for all.
     pub only: Option<Stream>,
     /// The command that repeats the original run.
-    pub replay: String,
+    pub replay: CommandLine,
 }
 
 impl Chart<'_> {
     /// The chart for a terminal.
-    pub(crate) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> Lines {
         let signature = &self.failure.signature;
         let what = self.only.map_or("all draws".to_owned(), |only| format!("only the draws of the {only}"));
         let mut text = format!("Runs that fail with `{signature}`, when {what} are reseeded at each time\n\n");
@@ -43,8 +45,8 @@ impl Chart<'_> {
         for fault in faults.filter(|fault| fault_time(fault) <= self.failure.at_ns) {
             text += &format!("{:>16}  {}\n", "", one_line(text::WIDTH, fault.trim_start()));
         }
-        text += &format!("{:>14}  the failure\n\n{}", Stamp(self.failure.at_ns).to_string(), self.conclusion());
-        text
+        text += &format!("{:>14}  the failure\n\n", Stamp(self.failure.at_ns).to_string());
+        Lines::from(text) + self.conclusion()
     }
 
     fn bar(&self, sample: &Sample) -> String {
@@ -54,13 +56,13 @@ impl Chart<'_> {
     }
 
     /// The time at which the failure became inevitable, and the latest run that avoids the failure.
-    pub(crate) fn conclusion(&self) -> String {
+    pub(crate) fn conclusion(&self) -> Lines {
         let first_pass =
             self.samples.iter().enumerate().rev().find_map(|(index, sample)| Some((index, sample, sample.first_pass?)));
         let Some((index, sample, number)) = first_pass else {
             return match self.only {
-                None => "All runs fail: the scenario causes the failure regardless of the draws.\n".to_owned(),
-                Some(only) => format!("All runs fail: the draws of the {only} do not matter.\n"),
+                None => "All runs fail: the scenario causes the failure regardless of the draws.\n".into(),
+                Some(only) => format!("All runs fail: the draws of the {only} do not matter.\n").into(),
             };
         };
         let from = match self.samples.get(index + 1) {
@@ -68,12 +70,9 @@ impl Chart<'_> {
             None => "The failure is avoidable until the last of these times.".to_owned(),
         };
         let at = Time::from_nanos(sample.at_ns);
-        let only = self.only.map_or(String::new(), |only| format!(" --only {only}"));
-        format!(
-            "{from} This run is the same until {} and avoids the failure:\n  {} --reseed-at {at}:{number}{only}\n",
-            Stamp(sample.at_ns),
-            self.replay
-        )
+        let replay = self.replay.clone().flag("--reseed-at", format!("{at}:{number}")).flags("--only", self.only);
+        let until = Stamp(sample.at_ns);
+        Lines::from(format!("{from} This run is the same until {until} and avoids the failure:\n  ")) + replay + "\n"
     }
 }
 

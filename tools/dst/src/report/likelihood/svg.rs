@@ -47,6 +47,6 @@ pub(crate) fn html(chart: &Chart<'_>) -> String {
          all draws after a time are reseeded. Triangles are faults, and the red line is the failure.</p><pre>{}</pre></div></div>",
         RIGHT + 24.0,
         BOTTOM + 32.0,
-        escaped(&chart.conclusion())
+        escaped(chart.conclusion().as_str())
     )
 }

@@ -58,7 +58,8 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
     let has_unreported_problem = !has_failed_case || is_cut_or_broken;
     if verdict.exit() != Exit::Passed && has_unreported_problem {
         let harness = summary.harness_examples.iter().map(|harness| run_error(&harness.error));
-        let lines = [summary.conclusion()].into_iter().chain(summary.unfinished.clone()).chain(summary.errors.clone());
+        let unfinished = summary.unfinished.iter().map(ToString::to_string);
+        let lines = [summary.conclusion()].into_iter().chain(unfinished).chain(summary.errors.clone());
         // A bug has a case of its own, so this case only adds that the sweep was cut.
         let verdict = if verdict.exit() == Exit::BugFound { SweepVerdict::Incomplete } else { verdict };
         cases.push((OWN_SUITE, sweep_case(verdict, &lines.chain(harness).collect::<Vec<_>>().join("\n"))));

@@ -7,7 +7,7 @@ use super::{at, attachments};
 use crate::base::text::{self, count};
 use crate::report::checked;
 use crate::report::file_systems;
-use crate::report::markup::{Page, block, code};
+use crate::report::markup::{Page, block, code, command};
 use crate::report::metrics::COLUMNS;
 use crate::report::trends::words;
 use crate::sweep::bugs::Secondary;
@@ -98,7 +98,7 @@ impl Page {
 
     /// What has kept the sweep from testing all that it was asked to.
     fn add_harness_trouble(&mut self, summary: &Summary) {
-        self.section("Not complete", BEFORE_LIST, summary.unfinished.iter().map(list_item));
+        self.section("Not complete", BEFORE_LIST, summary.unfinished.iter().map(|line| list_item(&line.to_string())));
         self.section("Harness errors", BEFORE_LIST, summary.errors.iter().map(list_item));
         self.section("An invalid scenario ended the sweep", BEFORE_BLOCKS, summary.bad_scenario.iter().map(run_error));
 
@@ -122,8 +122,9 @@ impl Page {
         );
 
         for all in summary.findings().chunk_by(|one, next| one.topic == next.topic) {
-            let rows =
-                all.iter().map(|finding| [code(finding.scenario), code(&finding.explanation), code(&finding.command)]);
+            let rows = all
+                .iter()
+                .map(|finding| [code(finding.scenario), code(&finding.explanation), command(&finding.command)]);
             self.table(&all[0].topic.heading(all.len()), ["scenario", "finding", "command"], rows);
         }
 
@@ -173,7 +174,7 @@ impl Page {
         for row in summary.scenarios.iter().filter(|row| !row.is_mostly_vacuous) {
             let Some(vacuous) = &row.vacuous else { continue };
             let runs = format!("{} of {}", vacuous.runs, row.counts.runs);
-            rows.push([code(&row.path), runs, code(&vacuous.explanation), code(&vacuous.replay)]);
+            rows.push([code(&row.path), runs, code(&vacuous.explanation), command(&vacuous.replay)]);
         }
         let head = ["scenario", "runs", "the first of them", "replay"];
         self.table("Some runs tested nothing, and do not count", head, rows.into_iter());
@@ -193,12 +194,12 @@ impl Page {
     fn add_searches(&mut self, title: &str, searches: &[Search]) {
         let rows = searches.iter().map(|search| {
             let (found, by) = match (search.after_seeds, &search.first) {
-                (Some(seeds), Some(hit)) => (format!("after {}", count(seeds, "seed")), code(&hit.replay)),
+                (Some(seeds), Some(hit)) => (format!("after {}", count(seeds, "seed")), command(&hit.replay)),
                 (None, Some(hit)) if !hit.rivals.is_empty() => {
-                    (format!("unclear, beside {}", code(&hit.rivals.join(", "))), code(&hit.replay))
+                    (format!("unclear, beside {}", code(&hit.rivals.join(", "))), command(&hit.replay))
                 }
                 // A run has failed, but not in a check that this bug should break.
-                (None, Some(hit)) => (format!("no, only {}", code(&hit.signature)), code(&hit.replay)),
+                (None, Some(hit)) => (format!("no, only {}", code(&hit.signature)), command(&hit.replay)),
                 (_, None) => ("no".to_owned(), String::new()),
             };
             [code(&search.name), found, by]
@@ -228,20 +229,20 @@ fn describe_bug(failure: &Failure, summary: &Summary) -> String {
     let since = summary.trend_of(failure).map_or(String::new(), |bug| format!(": {}", words::since(bug)));
     let mut text = format!("\n### {name} in {}{since}\n\n{place}\n\n", code(owner));
 
-    let mut commands = vec![failure.how_to_repeat().to_owned()];
-    commands.extend(failure.next_steps());
+    let mut commands = vec![failure.how_to_repeat().to_string()];
+    commands.extend(failure.next_steps().iter().map(ToString::to_string));
     text += &block("console", &commands.join("\n"));
     text += &format!("\n{}", excerpt(&failure.explanation));
     text.extend(failure.notes.iter().map(list_item));
     if let Some(found) = &failure.file_systems {
-        text += &format!("\n{}", block("text", &file_systems::lines(found).join("\n")));
+        text += &format!("\n{}", block("text", file_systems::paragraph(found).as_str().trim_start()));
     }
     if let Some(bundle) = &failure.bundle {
         text += &format!("\nThe bundle of that run is {}.\n", code(bundle));
     }
     text.extend(attachments(failure).iter().map(|file| format!("- [{}](<{file}>)\n", code(file))));
     if !failure.elsewhere.is_empty() {
-        let commands = Vec::from_iter(failure.elsewhere.iter().map(Failure::how_to_repeat));
+        let commands = Vec::from_iter(failure.elsewhere.iter().map(|other| other.how_to_repeat().to_string()));
         text += &format!(
             "\nIn the other scenarios, it may have other causes:\n\n{}",
             block("console", &commands.join("\n"))
@@ -255,7 +256,7 @@ fn list_item(line: impl AsRef<str>) -> String {
 }
 
 fn run_error(RunError { scenario, seed, what, replay }: &RunError) -> String {
-    format!("\n{} seed {seed}:\n\n{}\n{}", code(scenario), block("console", replay), excerpt(what))
+    format!("\n{} seed {seed}:\n\n{}\n{}", code(scenario), block("console", &replay.to_string()), excerpt(what))
 }
 
 /// The start of a text, as a block.

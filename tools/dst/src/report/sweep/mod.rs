@@ -12,6 +12,8 @@ use anyhow::Result;
 use owo_colors::OwoColorize;
 use seedbed::Stamp;
 
+use crate::base::command_line::CommandLine;
+use crate::base::lines::Lines;
 use crate::base::output::{self, Destination, Kind};
 use crate::base::text;
 use crate::report::bundle::{MINIMAL, PAGE};
@@ -100,8 +102,8 @@ impl Files {
 }
 
 /// The line that announces a new bug.
-pub(crate) fn announcement(signature: &str, seed: u64, replay: &str) -> String {
-    format!("{} {} with seed {seed}: {replay}\n", "found".red().bold(), text::signature(signature))
+pub(crate) fn announcement(signature: &str, seed: u64, replay: &CommandLine) -> Lines {
+    Lines::from(format!("{} {} with seed {seed}: ", "found".red().bold(), text::signature(signature))) + replay + "\n"
 }
 
 /// The files of a failure's bundle that the reports link to: the minimal scenario and the page of the run.

@@ -4,6 +4,7 @@ use seedbed::Report;
 use serde_json::{Value, json};
 
 use super::{Counts, Results, Style};
+use crate::base::command_line::CommandLine;
 use crate::report::run::failure_object;
 use crate::sweep::summary::Summary;
 use crate::sweep::test::result::{TestResult, TestStatus};
@@ -22,7 +23,7 @@ impl Style for JsonStyle {
         json_line(&json!({ "type": "suite", "target": suite.name, "tests": tests }))
     }
 
-    fn found(&self, test: &str, report: &Report, replay: &str) -> String {
+    fn found(&self, test: &str, report: &Report, replay: &CommandLine) -> String {
         let mut object = report.failure.as_ref().map(failure_object).unwrap_or_default();
         object["type"] = json!("failure");
         object["test"] = json!(test);

@@ -13,6 +13,7 @@ use seedbed::fault_points::SEEDS_PER_BASELINE;
 use serde::Serialize;
 use toolchains::test::is_test_leak;
 
+use crate::base::command_line::CommandLine;
 use crate::base::exit::BadScenarios;
 use crate::base::text::{self, count};
 use crate::catalog::scenarios;
@@ -42,7 +43,7 @@ pub(crate) trait Style {
     fn summary(&self, results: &Results) -> String;
 
     /// What is printed for the first run of a test that has a failure, beside a line on standard error.
-    fn found(&self, _test: &str, _report: &Report, _replay: &str) -> String {
+    fn found(&self, _test: &str, _report: &Report, _replay: &CommandLine) -> String {
         String::new()
     }
 
@@ -108,7 +109,7 @@ fn describe(test: &TestResult, failure: &Failure) -> String {
         return text + "this run is not reproducible in a fresh process\n";
     }
     text += &format!("to repeat this one:\n  {replay}\n");
-    text += &format!("to test a fix:\n  {}\n", text::with_subcommand(replay, "retest"));
+    text += &format!("to test a fix:\n  {}\n", replay.with_subcommand("retest"));
     if let Some(bundle) = &failure.bundle {
         text += &format!("its bundle is {bundle}\n");
     }

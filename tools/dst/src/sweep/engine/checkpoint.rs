@@ -102,7 +102,7 @@ impl<'a> Checkpoints<'a> {
         let Local { definition, subjects, shard, minimums, listener, .. } = *self.local;
         if listener.wants_checkpoints() {
             let mut summary = Summary::new(definition, shard, self.current(totals));
-            summary.unfinished.push(NOT_ENDED.to_owned());
+            summary.unfinished.push(NOT_ENDED.into());
             summary.judge(minimums);
             let batch = (self.found <= PROMPT_BUGS).then_some(&self.batch);
             listener.checkpoint(&summary, subjects, batch);

@@ -10,7 +10,9 @@ use anyhow::Result;
 use super::follow::follow;
 use super::listener::Listener;
 use super::programs::Programs;
+use crate::base::command_line::CommandLine;
 use crate::base::exit::BadInput;
+use crate::base::lines::Lines;
 use crate::base::text;
 use crate::catalog::shard_inputs::ShardInputs;
 use crate::exec::pool::shard::Shard;
@@ -56,7 +58,7 @@ pub(crate) struct JobFile {
     /// The command that submits the file, without the file's name.
     pub submit_command: String,
     /// The command that prints the summary when the job has ended.
-    pub merge_command: String,
+    pub merge_command: CommandLine,
 }
 
 /// Who hands a job to its scheduler.
@@ -91,10 +93,9 @@ impl JobOptions {
         let directory = programs.directory;
         ShardInputs::open(&directory.path)?.check_originals()?;
         let shards = prepare_unfinished_shards(directory)?;
-        // The console replaces `cargo dst` by the command that starts this program: see `text::with_dst`.
-        let merge_command = format!("cargo dst merge {}", directory.quoted());
+        let merge_command = CommandLine::new("merge", &directory.path);
         if shards.is_empty() {
-            let help = format!("for the summary: {merge_command}");
+            let help = Lines::from("for the summary: ") + merge_command;
             return Err(BadInput::error("there is nothing to submit: all shards have finished", help));
         }
         programs.ship()?;
@@ -165,8 +166,8 @@ impl JobOptions {
         {
             return Err(BadInput::error(problem, "no shard has started; fix the cause, and run the command again"));
         }
-        summary.unfinished.extend(problem);
-        summary.unfinished.push("running the same command again submits only the unfinished shards".to_owned());
+        summary.unfinished.extend(problem.map(Lines::from));
+        summary.unfinished.push("running the same command again submits only the unfinished shards".into());
         Ok(summary)
     }
 

@@ -6,6 +6,7 @@ use anyhow::Result;
 use seedbed::Report;
 use seedbed::scenario::ScenarioError;
 
+use crate::base::command_line::CommandLine;
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
 use crate::sweep::summary::Summary;
@@ -23,7 +24,7 @@ pub(crate) trait Listener {
     fn failed(&self, report: &Report, novelty: Novelty) -> Result<()>;
 
     /// Reports a new bug that a shard on a cluster has found.
-    fn found(&self, signature: &str, seed: u64, replay: &str);
+    fn found(&self, signature: &str, seed: u64, replay: &CommandLine);
 
     /// Reports the error of a scenario that is invalid with one seed. The sweep has ended there.
     fn bad_scenario(&self, error: ScenarioError, seed: u64);
@@ -44,7 +45,7 @@ pub(crate) trait Listener {
 /// Whether a run is the first of its sweep to show its bug.
 pub(crate) enum Novelty {
     /// No earlier run has shown the bug. This one is saved, and the command replays it.
-    New { replay: String },
+    New { replay: CommandLine },
     /// An earlier run has shown it.
     Repeated,
 }

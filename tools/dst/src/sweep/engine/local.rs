@@ -26,6 +26,7 @@ use super::listener::{Listener, Novelty};
 use super::meter::Meter;
 use super::progress::Progress;
 use super::symbols::{self, Store};
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 use crate::base::observer::OnlyProgress;
 use crate::base::text;
@@ -305,7 +306,7 @@ impl Local<'_> {
         let scenario = &self.definition.scenarios[missed.scenario].path;
         let file = missed.file.display();
         let title = format!("seed {} of `{scenario}` reads `{file}`, which was not copied for the shards", missed.seed);
-        let help = "rerun the `cargo dst sweep` command, which copies the file and resumes the shard";
+        let help = format!("rerun the `{DST} sweep` command, which copies the file and resumes the shard");
         match directory.save_missed(self.part().index, missed) {
             Ok(()) => BadInput::error(title, help),
             Err(error) => error,

@@ -25,6 +25,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 use crate::catalog::registry::Registry;
 use crate::catalog::saved;
@@ -156,7 +157,7 @@ impl<'a> Sweep<'a> {
 fn check_refresh(subjects: &[RunSubject<'_>]) -> Result<()> {
     let mut entries = subjects.iter().filter(|subject| subject.loaded.saved_run().is_some()).peekable();
     if entries.peek().is_none() {
-        let help = "specify files that `cargo dst replay --keep` wrote, or their directory";
+        let help = format!("specify files that `{DST} replay --keep` wrote, or their directory");
         return Err(BadInput::error("--refresh expected a corpus entry among the scenarios, found none", help));
     }
     for entry in entries {
@@ -180,7 +181,7 @@ pub(crate) fn resume(
     let request = &directory.definition.request;
     if !(1..=request.shards).contains(&index) {
         let title = format!("expected a shard from 1 to {}, found {index}", request.shards);
-        return Err(BadInput::error(title, "`cargo dst merge` lists the unfinished shards"));
+        return Err(BadInput::error(title, format!("`{DST} merge` lists the unfinished shards")));
     }
     let files = if ShardInputs::exists(&directory.path) { Files::Copies } else { Files::Host };
     let subjects = subjects::of(directory, files, registry, &*batch.observer)?;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 
 use crate::base::build::Build;
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
 use crate::base::text;
@@ -28,7 +29,7 @@ fn warn<'a>(scenarios: impl Iterator<Item = &'a Loaded<'a>>, observer: &dyn Obse
     let more = warnings.count();
     if more > 0 {
         let more = text::count(more as u64, "more scenario");
-        observer.say(&format!("`cargo dst check` shows the warnings of {more}\n"));
+        observer.say(&format!("`{DST} check` shows the warnings of {more}\n"));
     }
 }
 
@@ -50,7 +51,7 @@ pub(super) fn named<'a>(
     let ordinary = subjects.iter().map(|subject| &subject.loaded).filter(|loaded| loaded.saved_run().is_none());
     warn(ordinary.clone(), observer);
     if request.seeds.is_some() && ordinary.clone().next().is_none() {
-        observer.say("note: --seeds does not apply to a saved run; `cargo dst retest` searches for its bug\n");
+        observer.say(&format!("note: --seeds does not apply to a saved run; `{DST} retest` searches for its bug\n"));
     }
     for Loaded { scenario, replay, .. } in ordinary {
         if let Some(replay) = replay
@@ -58,7 +59,8 @@ pub(super) fn named<'a>(
             && !replay.planted.is_empty()
         {
             let path = scenario.path();
-            let flags = text::planted_flags(&replay.planted);
+            let flags =
+                String::from_iter(replay.planted.iter().map(|name| format!(" --planted {}", text::quoted(name))));
             observer.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
         }
     }
@@ -108,7 +110,7 @@ pub(super) fn of<'a>(
     let Definition { build, executables: expected, request, scenarios: swept } = &directory.definition;
     let sweep = directory.path.display();
     if request.is_of_tests {
-        let title = format!("expected a sweep of scenario files, but `{sweep}` is one of `cargo dst test`");
+        let title = format!("expected a sweep of scenario files, but `{sweep}` is one of `{DST} test`");
         return Err(BadInput::error(title, "to finish a shard or to write bundles, run that command again"));
     }
     if let Some(difference) = build.difference(&Build::this()) {

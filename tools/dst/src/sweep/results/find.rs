@@ -10,7 +10,9 @@ use check::sort;
 
 use super::{DEFINITION, SWEEPS, SweepDirectory, prefix};
 use crate::base::build::{Build, Revision};
+use crate::base::command_line::{CommandLine, DST};
 use crate::base::exit::BadInput;
+use crate::base::lines::Lines;
 use crate::base::text;
 use crate::catalog::programs;
 
@@ -30,7 +32,7 @@ pub(crate) fn all(results: &Path) -> Result<Vec<PathBuf>> {
     });
     let mut paths = entries.map_err(|error| {
         let title = format!("expected a results directory, but cannot read `{}`: {error}", results.display());
-        BadInput::error(title, "specify the directory that was passed to `cargo dst sweep --results`")
+        BadInput::error(title, format!("specify the directory that was passed to `{DST} sweep --results`"))
     })?;
     paths.retain(|path| path.join(DEFINITION).exists());
     sort::ascending(&mut paths);
@@ -140,5 +142,8 @@ fn reject_stray(ours: &SweepDirectory, other: &SweepDirectory) -> Result<()> {
     let Some(index) = there.first() else { return Ok(()) };
     let difference = build_difference(&ours.definition.build, &ours.revision.commit, other);
     let title = format!("shard {index} in `{}` belongs to a different build: {difference}", other.path.display());
-    Err(BadInput::error(title, format!("run it with this build: cargo dst resume {} {index}", ours.quoted())))
+    Err(BadInput::error(
+        title,
+        Lines::from("run it with this build: ") + CommandLine::new("resume", &ours.path).word(index),
+    ))
 }

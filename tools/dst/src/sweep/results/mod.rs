@@ -32,6 +32,7 @@ use serde_json::json;
 use twox_hash::XxHash3_64;
 
 use crate::base::build::Revision;
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 use crate::base::seeds::SeedSet;
 use crate::base::{files, text};
@@ -92,7 +93,7 @@ impl SweepDirectory {
                 format!("expected a results directory, found the directory of one sweep: `{}`", results.display());
             return Err(BadInput::error(
                 title,
-                "specify another directory, or use `cargo dst resume` to continue a shard of this sweep",
+                format!("specify another directory, or use `{DST} resume` to continue a shard of this sweep"),
             ));
         }
         let stored = Stored { format: FORMAT, revision: Revision::here(), definition };
@@ -124,7 +125,7 @@ impl SweepDirectory {
         })?;
         let damaged = |why: &dyn std::fmt::Display| {
             let title = format!("`{}` is damaged: {why}", file.display());
-            BadInput::error(title, "rerun the `cargo dst sweep` command that wrote it, or remove its directory")
+            BadInput::error(title, format!("rerun the `{DST} sweep` command that wrote it, or remove its directory"))
         };
 
         // The version is read alone first, since the rest of another format may not parse.

@@ -12,6 +12,7 @@ use seedbed::scenario::KNOWN;
 
 use super::{SweepDirectory, find};
 use crate::analysis::metrics::Figures;
+use crate::base::command_line::DST;
 use crate::base::exit::BadInput;
 use crate::base::{files, text};
 use crate::sweep::definition::StopAfter;
@@ -104,7 +105,7 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
         let System { bugs, scenarios, .. } = systems.entry(failure.system.clone()).or_default();
         let bug = bugs.entry(record::key(&failure.lasting_name())).or_insert_with(|| Sighting {
             scenarios: BTreeMap::new(),
-            replay: failure.repeats.then(|| failure.replay.clone()),
+            replay: failure.repeats.then(|| failure.replay.to_string()),
             explanation: text::clipped(bytes, &failure.explanation),
         });
         for (path, runs) in &failure.scenarios {
@@ -202,7 +203,7 @@ pub(crate) fn load(results: &Path) -> Result<Trends> {
         let title = format!("expected the results of a sweep in `{}`, found none{why}", results.display());
         BadInput::error(
             title,
-            "specify the directory of `cargo dst sweep --results`, which contains `records` or `sweeps`",
+            format!("specify the directory of `{DST} sweep --results`, which contains `records` or `sweeps`"),
         )
     })
 }

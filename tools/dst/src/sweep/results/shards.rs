@@ -18,7 +18,9 @@ use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
 
 use super::SweepDirectory;
+use crate::base::command_line::{CommandLine, DST};
 use crate::base::exit::BadInput;
+use crate::base::lines::Lines;
 use crate::base::{files, text};
 use crate::sweep::summary::Summary;
 use crate::sweep::totals::{Counts, Totals};
@@ -231,17 +233,17 @@ impl SweepDirectory {
         let mut summary = Summary::new(&self.definition, None, sum);
         summary.errors.extend(conflict);
         let line = |(index, what): &(u64, String)| {
-            let remedy = if self.definition.request.is_of_tests {
-                "run its `cargo dst test` again".to_owned()
+            let remedy: Lines = if self.definition.request.is_of_tests {
+                format!("run its `{DST} test` again").into()
             } else {
-                format!("cargo dst resume {} {index}", self.quoted())
+                CommandLine::new("resume", &self.path).word(index).into()
             };
-            format!("shard {index} of {of} {what}: {remedy}")
+            Lines::from(format!("shard {index} of {of} {what}: ")) + remedy
         };
         summary.unfinished = unfinished.iter().take(LISTED).map(line).collect();
         summary.unfinished_shards = unfinished.iter().map(|(index, _)| *index).collect();
         if let Some(rest) = summary.unfinished_shards.get(LISTED..).filter(|rest| !rest.is_empty()) {
-            summary.unfinished.push(format!("these shards have not finished either: {}", text::ranges(rest)));
+            summary.unfinished.push(format!("these shards have not finished either: {}", text::ranges(rest)).into());
         }
         Ok(summary)
     }

@@ -11,6 +11,7 @@ use super::evidence::{Evidence, Failing, Goal};
 use super::seeds::Seeds;
 use super::{Search, scenario};
 use crate::analysis::rate::{MIN_SEEDS, Rate};
+use crate::base::command_line::CommandLine;
 use crate::catalog::registry::Registry;
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
@@ -140,6 +141,6 @@ fn save_failure(
     Some(failed(failing, failing.save(subject, evidence.bug, rate, &*batch.observer)))
 }
 
-fn failed(failing: &Failing, replay: String) -> FurtherSeeds {
+fn failed(failing: &Failing, replay: CommandLine) -> FurtherSeeds {
     FurtherSeeds::Failed { seed: failing.report.seed, signature: failing.failure.signature.clone(), replay }
 }

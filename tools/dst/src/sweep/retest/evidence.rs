@@ -15,6 +15,7 @@ use seedbed::{Failure, FailureKind, Outcome, ProgramFailure, Report};
 
 use crate::analysis::rate::{MIN_SEEDS, Rate};
 use crate::analysis::work::is_presumed_deadlock;
+use crate::base::command_line::CommandLine;
 use crate::base::observer::Observer;
 use crate::base::text::count;
 use crate::catalog::saved::SavedRun;
@@ -350,7 +351,7 @@ impl Failing {
         bug: &Replay,
         rate: Option<Rate>,
         observer: &dyn Observer,
-    ) -> String {
+    ) -> CommandLine {
         let record = Replay { rate: rate.map(|rate| [rate.failed, rate.runs]), ..self.record(subject, bug) };
         let task = subject.task();
         task.save(record, &self.report, observer);
@@ -365,7 +366,7 @@ impl Failing {
         original: &RunSubject<'_>,
         bug: &Replay,
         observer: &dyn Observer,
-    ) -> String {
+    ) -> CommandLine {
         let mut record = Replay { from: bug.from.clone(), faults: bug.faults.clone(), ..self.record(derived, bug) };
         if record.failure == bug.failure {
             record.rate = bug.rate;

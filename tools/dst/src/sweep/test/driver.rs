@@ -23,6 +23,7 @@ use super::runs::Runs;
 use super::suite::{Case, Sharing};
 use super::whole::Whole;
 use crate::analysis::work::{STARTUP_WORK, is_presumed_deadlock};
+use crate::base::command_line::CommandLine;
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::output;
 use crate::base::seeds::SeedSet;
@@ -88,7 +89,7 @@ pub(crate) trait TestListener {
     fn ran(&self, report: &Report);
 
     /// Called with the first run of a test that has a failure, once that run is saved.
-    fn found(&self, test: &str, report: &Report, replay: &str);
+    fn found(&self, test: &str, report: &Report, replay: &CommandLine);
 
     /// Called before [`TestListener::found`], to save the failure in further places.
     ///

@@ -5,6 +5,7 @@
 use seedbed::tally::Consequence;
 
 use super::SweepVerdict;
+use crate::base::command_line::CommandLine;
 use crate::base::text::{self, count};
 use crate::sweep::drift::FurtherSeeds;
 use crate::sweep::summary::Summary;
@@ -22,7 +23,7 @@ pub(crate) struct Finding<'a> {
     pub name: String,
     pub explanation: String,
     /// The command that shows it again, or that deals with it.
-    pub command: String,
+    pub command: CommandLine,
 }
 
 /// The headings under which findings are reported.
@@ -91,10 +92,9 @@ impl Summary {
         for drift in &self.drifted {
             let (verdict, command) = match &drift.further_seeds {
                 FurtherSeeds::Failed { replay, .. } => (SweepVerdict::Bug, replay.clone()),
-                FurtherSeeds::NotRun | FurtherSeeds::Inconclusive { .. } => (
-                    SweepVerdict::TooLittleTested,
-                    format!("{} replay {} --current-build", text::dst(), text::quoted(&drift.scenario)),
-                ),
+                FurtherSeeds::NotRun | FurtherSeeds::Inconclusive { .. } => {
+                    (SweepVerdict::TooLittleTested, CommandLine::new("replay", &drift.scenario).word("--current-build"))
+                }
                 // The digests of programs differ between builds and hosts, so even --strict tolerates their drift.
                 FurtherSeeds::Passed if self.strict && !drift.has_programs && !drift.has_other_bugs => {
                     (SweepVerdict::Drifted, drift.refresh_line())

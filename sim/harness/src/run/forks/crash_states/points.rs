@@ -373,12 +373,14 @@ impl Points {
 fn trace_power_loss(loss: &PowerLoss, name: &str) {
     world::with(|world| {
         world.record_with(NodeId::HOST, Kind::Fault, |_| {
+            let description = format!("crash {name} at {}", loss.describe());
             let fault = trace::Fault {
                 class: FaultClass::PowerLoss,
                 targets: vec![vec![name.to_owned()]],
                 is_instant: false,
                 message: None,
-                description: format!("crash {name} at {}", loss.describe()),
+                brief: description.clone(),
+                description,
             };
             (fault.description.clone(), Payload::Fault(Box::new(fault)))
         });

@@ -29,16 +29,9 @@ const SUMMARY_LINES: usize = 2;
 const LAST_OUTPUT: &str = "the last output of ";
 
 /// The lines of the check's explanation that the narrative repeats.
-pub(super) fn explanation(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
+pub(super) fn explanation(facts: &Facts<'_>) -> Vec<String> {
     let failure = facts.failure;
-    // Times are shortened only in the explanation of a history checker. Other checks may print numbers that merely look
-    // like virtual times.
-    let whole = if facts.is_from_history_checker() {
-        &precision.truncate_times(&failure.explanation)
-    } else {
-        &failure.explanation
-    };
-    let mut lines: Vec<String> = whole.lines().map(str::to_owned).collect();
+    let mut lines: Vec<String> = failure.explanation.lines().map(str::to_owned).collect();
 
     let have_servers_stalled = facts.run.has_programs() && !facts.is_single_node_test() && failure.kind.is_liveness();
     if have_servers_stalled {

@@ -10,7 +10,8 @@ use seedbed::trace::{Kind, Payload, Record};
 use super::application::Application;
 use super::facts::Facts;
 use super::groups::Group;
-use crate::base::text::{self, Look};
+use crate::base::command_line::Look;
+use crate::base::lines::Lines;
 use crate::report::explain::exchange;
 
 /// Where to stop a replay, and what to look at.
@@ -27,10 +28,10 @@ pub(super) fn suggestion(
     facts: &Facts<'_>,
     application: Option<&Application<'_>>,
     timeline: &[Group],
-) -> Option<String> {
+) -> Option<Lines> {
     let Inspection { purpose, at_ns, node, look } = choose(facts, application, timeline)?;
-    let command = text::look_inside(&facts.run.command("replay"), at_ns, node, look);
-    Some(format!("To {purpose}:\n  {command}"))
+    let command = facts.run.command("replay").look_inside(at_ns, node, look);
+    Some(Lines::from(format!("To {purpose}:\n  ")) + command)
 }
 
 /// Chooses the first of these that applies: the stacks of programs that are stuck, the service of an application that

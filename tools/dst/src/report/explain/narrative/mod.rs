@@ -59,6 +59,7 @@ mod values;
 use owo_colors::OwoColorize;
 use seedbed::{Outcome, Stamp};
 
+use crate::base::lines::Lines;
 use crate::base::text;
 use crate::exec::recording::Recording;
 use application::Application;
@@ -83,9 +84,9 @@ pub(crate) struct Narrative {
     /// The timeline.
     sentences: Vec<Sentence>,
     /// The lines after the timeline, such as the stacks of goroutines and the legend of IP addresses.
-    notes: Vec<String>,
+    notes: Vec<Lines>,
     /// The last lines in a terminal, which refer to the HTML page.
-    footer: String,
+    footer: Lines,
     /// The places of the sentences in the diagram of the HTML page.
     pub(super) diagram: Diagram,
 }
@@ -98,7 +99,7 @@ impl Narrative {
             let footer =
                 "The run passed, so there is no failure to explain. Omit --text to see the run as an HTML page.";
             let title = format!("{}: {run_name}", terminal::verdict("PASS", Outcome::Pass));
-            return Narrative { title, footer: footer.to_owned(), ..Narrative::default() };
+            return Narrative { title, footer: footer.into(), ..Narrative::default() };
         };
         let application = Application::analyse(&facts);
         let application = application.as_ref();
@@ -120,19 +121,19 @@ impl Narrative {
         let race = run.report.programs.points.as_ref().and_then(|points| points.race.as_ref());
         Narrative {
             title: format!("{verdict} at {}: {run_name}", Stamp(facts.failure.at_ns)),
-            explanation: headline::explanation(&facts, precision),
+            explanation: headline::explanation(&facts),
             headline: headline::lines(&facts, &groups, precision),
             race: race.map(SideBySide::new).unwrap_or_default(),
             notes: notes(&facts, application, &groups, &sentences, precision),
             diagram: Diagram::new(&facts, &groups, &sentences),
             sentences,
-            footer: format!("An HTML page shows all {all_events}:\n  {}", run.command("explain")),
+            footer: Lines::from(format!("An HTML page shows all {all_events}:\n  ")) + run.command("explain"),
         }
     }
 
     /// Renders the narrative for a terminal.
-    pub(crate) fn text(&self) -> String {
-        let mut text = format!("{}\n", self.title);
+    pub(crate) fn text(&self) -> Lines {
+        let mut text = Lines::from(format!("{}\n", self.title));
         for line in &self.explanation {
             text += &format!("  {line}\n");
         }
@@ -151,9 +152,9 @@ impl Narrative {
 
         text += "\n";
         for note in &self.notes {
-            text += &format!("{note}\n");
+            text += note.clone() + "\n";
         }
-        text + &format!("{}\n", self.footer)
+        text + self.footer.clone() + "\n"
     }
 
     /// Renders the parts of the narrative in HTML, with their names in the template `page/narrative.html`.
@@ -163,7 +164,7 @@ impl Narrative {
             ("headline", html::paragraphs(&self.headline)),
             ("race", self.race.html()),
             ("sentences", self.sentences.iter().map(html::item).collect()),
-            ("notes", html::paragraphs(&self.notes)),
+            ("notes", html::paragraphs(&Vec::from_iter(self.notes.iter().map(Lines::to_string)))),
         ]
     }
 }
@@ -175,7 +176,7 @@ fn notes(
     groups: &[Group],
     sentences: &[Sentence],
     precision: Precision,
-) -> Vec<String> {
+) -> Vec<Lines> {
     let run = facts.run;
     let mut notes = threads::goroutine_stacks(run, facts.failure_event);
     if let Some(application) = application {
@@ -196,6 +197,5 @@ fn notes(
 
     notes.extend(facts.routine.note());
     notes.extend(programs.hints.iter().cloned());
-    notes.extend(inspection::suggestion(facts, application, groups));
-    notes
+    notes.into_iter().map(Lines::from).chain(inspection::suggestion(facts, application, groups)).collect()
 }

@@ -15,7 +15,7 @@ use super::emphasis::Tone;
 use super::facts::Facts;
 use super::groups::Group;
 use super::numbers::LongNumbers;
-use super::times::{Precision, with_short_durations};
+use super::times::Precision;
 use super::values::{clip_value, content};
 use super::{call_sentences, logs, operations, threads};
 use crate::base::text;
@@ -121,7 +121,7 @@ fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision, number
     match &record.payload {
         Payload::Fault(fault) => {
             let via = bridge(facts, fault).map_or(String::new(), |node| format!(" via {node}"));
-            format!("fault: {}{via}{duration}", with_short_durations(&fault.description))
+            format!("fault: {}{via}{duration}", fault.brief)
         }
         Payload::Down(_) => format!("{node} is down{duration}: {}", record.text),
         Payload::Boot { .. } => format!("{node} boots"),
@@ -131,7 +131,7 @@ fn describe_record(facts: &Facts<'_>, event: usize, precision: Precision, number
         },
         Payload::Message(message) => describe_message(facts, event, message, numbers),
         Payload::Unsynced(lost) => {
-            format!("{node}'s disk: crash lost {}", precision.truncate_times(&lost.to_string()))
+            format!("{node}'s disk: crash lost {lost:.*}", precision.places())
         }
         Payload::DiskFault { description, .. } => format!("{node}'s disk: {}", numbers.shorten(description)),
         Payload::Preemption(preemption) => threads::describe_preemption(node, preemption),

@@ -1,11 +1,6 @@
-//! Times and durations, with no more digits than a reader needs.
+//! Times, with no more digits than a reader needs.
 
-use std::sync::LazyLock;
-
-use regex_lite::{Captures, Regex};
 use seedbed::Stamp;
-
-use crate::base::text;
 
 const MILLISECOND_PLACES: usize = 3;
 const NANOSECOND_PLACES: usize = 9;
@@ -30,33 +25,12 @@ impl Precision {
 
     /// Formats a time. It is truncated and not rounded, so that its digits can be searched for in a trace.
     pub(super) fn format(self, at_ns: u64) -> String {
-        self.truncate_times(&Stamp(at_ns).to_string())
+        Stamp(at_ns).truncated(self.0)
     }
 
-    /// Truncates each [`Stamp`] in a text to this precision, for example `2.177682923s` to `2.177s`.
-    pub(super) fn truncate_times(self, text: &str) -> String {
-        static STAMP: LazyLock<Regex> =
-            LazyLock::new(|| Regex::new(r"(\d\.)(\d{9})s\b").expect("the pattern is valid"));
-        STAMP.replace_all(text, |stamp: &Captures<'_>| format!("{}{}s", &stamp[1], &stamp[2][..self.0])).into_owned()
+    pub(super) fn places(self) -> usize {
+        self.0
     }
-}
-
-/// Rounds the long durations in a text: `-2635s` for `-2635425509884ns`. This has to be done on the text, because the
-/// trace has the arguments of a fault only in its description, which must be exact since it enters the digest.
-pub(crate) fn with_short_durations(text: &str) -> String {
-    static DURATION: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"\b(\d{4,})(ns|us|ms)\b").expect("the pattern is valid"));
-    DURATION.replace_all(text, |found: &Captures<'_>| round_duration(&found[0])).into_owned()
-}
-
-/// Rounds a duration such as `1500us`. One that is out of range is returned unchanged.
-fn round_duration(exact: &str) -> String {
-    if let Ok(duration) = humantime::parse_duration(exact)
-        && let Ok(ns) = u64::try_from(duration.as_nanos())
-    {
-        return text::short(ns);
-    }
-    exact.to_owned()
 }
 
 #[cfg(test)]
@@ -69,11 +43,5 @@ mod tests {
         assert_eq!(last([0, 0, 2_177_682_923]), "2.177s");
         assert_eq!(last([0, 2_177_612_000, 2_177_682_923]), "2.17768s");
         assert_eq!(last([0, 2_177_682_922, 2_177_682_923]), "2.177682923s");
-    }
-
-    #[test]
-    fn long_durations_are_rounded() {
-        let exact = "clock server-0 -2635425509884ns +50000 ppm, 2177682923ns, 1500us, 200ms";
-        assert_eq!(with_short_durations(exact), "clock server-0 -2635s +50000 ppm, 2.18s, 1.50ms, 200ms");
     }
 }

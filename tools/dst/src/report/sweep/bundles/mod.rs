@@ -29,6 +29,7 @@ use twox_hash::XxHash3_64;
 
 use crate::analysis::failing::FailingRun;
 use crate::analysis::shrink;
+use crate::base::command_line::CommandLine;
 use crate::base::{files, output};
 use crate::catalog::inputs::{Inputs, private};
 use crate::catalog::saved::store::{self, Key};
@@ -264,7 +265,12 @@ fn publish(draft: TempDir, destination: &Path, subject: &RunSubject<'_>) -> io::
 }
 
 /// Shrinks the run of a failure. Returns the saved run for `file`, and its replay line.
-fn shrink_run(subject: &RunSubject<'_>, failure: &Failure, batch: &Batch, file: &Path) -> Result<(SavedRun, String)> {
+fn shrink_run(
+    subject: &RunSubject<'_>,
+    failure: &Failure,
+    batch: &Batch,
+    file: &Path,
+) -> Result<(SavedRun, CommandLine)> {
     let task = subject.task();
     let failing = FailingRun::of(&task, failure.seed, batch)?;
     let whole = SavedRun::new(&task.scenario, task.system, replay_table(failure), &failing.report);
@@ -407,7 +413,7 @@ mod tests {
 
     /// The failure of a run that has hung, and so has ended its process.
     fn failure(signature: &str, seed: u64) -> Failure {
-        let replay = "cargo dst replay x.toml 3".to_owned();
+        let replay = CommandLine::new("replay", "x.toml").word(3);
         let signature = signature.to_owned();
         let explanation = "stderr:\nlast words".to_owned();
         Failure {

@@ -2,19 +2,19 @@
 
 use std::path::Path;
 
-use crate::base::text;
+use crate::base::command_line::CommandLine;
 use crate::catalog::inputs::{self, Inputs};
 use crate::report::bundle::{DETAILS, FROZEN, MINIMAL, PAGE};
-use crate::report::markup::{block, code};
+use crate::report::markup::{self, block, code};
 use crate::sweep::failure::Failure;
 
 /// The README of a bundle whose files are still in `directory`, and will be moved to `destination`.
 pub(super) fn render(failure: &Failure, destination: &Path, directory: &Path, note: Option<&str>) -> String {
     let Failure { signature, system, scenario, seed, explanation, replay, .. } = failure;
     let mut text = format!("# {}\n\nSystem {system}, scenario {}, seed {seed}. ", code(signature), code(scenario));
-    text += &format!("To replay it:\n\n{}\n", block("console", replay));
-    let quoted = text::quoted(&destination.display().to_string());
-    let commands = format!("{0} replay {quoted}\n{0} retest {quoted}", text::dst());
+    text += &format!("To replay it:\n\n{}\n", block("console", &replay.to_string()));
+    let replay = CommandLine::new("replay", destination);
+    let commands = format!("{replay}\n{}", replay.with_subcommand("retest"));
     text += &format!("To replay it on another machine, and to test a fix:\n\n{}\n", block("console", &commands));
     if let Some(note) = note {
         text += &format!("{note}\n\n");
@@ -36,7 +36,8 @@ fn table_of_files(failure: &Failure, directory: &Path) -> String {
     let mut text = "| file | contents |\n|---|---|\n".to_owned();
     text += "| `scenario.toml` | the saved run: its scenario, seed and digest |\n";
     if let Some(minimal) = &failure.minimal {
-        text += &format!("| `{MINIMAL}` | the smallest scenario with the same failure: `{minimal}` |\n");
+        let replay = markup::cell(&markup::command(minimal));
+        text += &format!("| `{MINIMAL}` | the smallest scenario with the same failure: {replay} |\n");
     }
     let files = [
         ("trace.txt", "every event, one line each: time, node, kind"),

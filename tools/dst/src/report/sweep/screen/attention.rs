@@ -3,6 +3,7 @@
 use owo_colors::OwoColorize;
 use seedbed::tally::Consequence;
 
+use crate::base::lines::Lines;
 use crate::base::text::{clipped, count};
 use crate::sweep::bugs::Secondary;
 use crate::sweep::drift::FurtherSeeds;
@@ -26,7 +27,7 @@ struct Topic {
     /// What follows the number and the noun.
     what: &'static str,
     /// One line for each finding, complete without the title.
-    items: Vec<String>,
+    items: Vec<Lines>,
     /// The most items that are listed without `--verbose`.
     most: usize,
     urgency: Urgency,
@@ -44,8 +45,8 @@ enum Urgency {
 }
 
 /// At most [`MAX_ITEMS`] lines for each kind of finding that is urgent enough, or with `is_verbose` all findings.
-pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
-    let mut text = String::new();
+pub(super) fn text(summary: &Summary, is_verbose: bool) -> Lines {
+    let mut text = Lines::default();
     let mut is_shortened = false;
     let least_urgency = match summary.systems.len() {
         _ if is_verbose => Urgency::Detail,
@@ -54,24 +55,34 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     };
     let is_shown = |topic: &Topic| !topic.items.is_empty() && topic.urgency >= least_urgency;
     for Topic { noun, what, items, most, .. } in topics(summary).into_iter().filter(is_shown) {
-        let items: Vec<String> = items.iter().map(|item| clipped(ITEM_BYTES, item).replace('\n', " ")).collect();
         if items.len() <= most {
-            text.extend(items.iter().map(|item| format!("  {item}\n")));
+            text.extend(items.into_iter().map(|item| Lines::from("  ") + item + "\n"));
             continue;
         }
         text += &format!("  {} {what}\n", count(items.len() as u64, noun));
         if is_verbose {
-            text.extend(items.iter().map(|item| format!("    {item}\n")));
+            text.extend(items.into_iter().map(|item| Lines::from("    ") + item + "\n"));
         } else {
             is_shortened = true;
         }
     }
     let hint = if is_shortened { " (--verbose shows the lists)" } else { "" };
-    if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
+    if text.as_str().is_empty() {
+        text
+    } else {
+        Lines::from(format!("{}{hint}\n", "needs attention".yellow().bold())) + text
+    }
+}
+
+fn item(text: String) -> Lines {
+    clipped(ITEM_BYTES, &text).replace('\n', " ").into()
 }
 
 fn topics(summary: &Summary) -> [Topic; 11] {
-    let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS, urgency: Urgency::Unusual };
+    let topic = |noun, what, items: Vec<String>| {
+        let items = items.into_iter().map(item).collect();
+        Topic { noun, what, items, most: MAX_ITEMS, urgency: Urgency::Unusual }
+    };
     let routine = |noun, what, items| Topic { urgency: Urgency::Routine, ..topic(noun, what, items) };
     let detail = |noun, what, items| Topic { urgency: Urgency::Detail, ..topic(noun, what, items) };
     let rows = || summary.scenarios.iter();
@@ -80,7 +91,10 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         abandoned.map(|row| format!("{}: abandoned after {MAX_HANGS} runs that hung or ran out of time", row.path));
     let vacuous = rows().filter(|row| !row.is_mostly_vacuous).filter_map(|row| {
         let vacuous = row.vacuous.as_ref()?;
-        Some(format!("{}: {} ({}): {}", row.path, vacuous.share_of(row.counts.runs), vacuous.signature, vacuous.replay))
+        Some(
+            item(format!("{}: {} ({}): ", row.path, vacuous.share_of(row.counts.runs), vacuous.signature))
+                + &vacuous.replay,
+        )
     });
     let warnings = summary.warnings.iter().map(|warning| format!("warning: {}: {}", warning.system, warning.text));
     let later = summary.secondary_failures.iter().map(|Secondary { system, signature, count: runs }| {
@@ -112,7 +126,10 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         Topic { most: usize::MAX, ..topic("check", "never evaluated", explained(Consequence::UnevaluatedCheck)) },
         topic("corpus entry", "whose runs have changed, and pass with further seeds; see --refresh", changed.collect()),
         topic("scenario", "abandoned, because runs did not end", abandoned.collect()),
-        detail("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
+        Topic {
+            items: vacuous.collect(),
+            ..detail("scenario", "with some runs that tested nothing, which do not count", Vec::new())
+        },
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
         routine("scenario", "with expected or known failures, which do not fail a run", declared.collect()),

@@ -6,6 +6,7 @@
 use owo_colors::OwoColorize;
 use seedbed::{FailureKind, Stamp};
 
+use crate::base::lines::Lines;
 use crate::base::text::{self, count};
 use crate::report::file_systems;
 use crate::report::trends::words;
@@ -47,33 +48,33 @@ const EVIDENCE_ROWS: usize = 5;
 const INDENT: usize = 4;
 
 /// The sections, of which some may be empty.
-pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec<String> {
+pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec<Lines> {
     let limit = |usual| if is_verbose { usize::MAX } else { usual };
     vec![
         bugs(summary, width, limit(FULL_BUGS), limit(MAX_BUGS), limit(MAX_ELSEWHERE)),
-        absent_bugs(summary, limit(MAX_ABSENT)),
+        absent_bugs(summary, limit(MAX_ABSENT)).into(),
         findings(summary, width, limit(MAX_UNMET)),
-        describe_searches("planted bugs", &summary.planted),
-        describe_searches("canaries", &summary.canaries),
+        describe_searches("planted bugs", &summary.planted).into(),
+        describe_searches("canaries", &summary.canaries).into(),
         harness_failures(summary, limit(MAX_HARNESS_FAILURES)),
     ]
 }
 
 /// The first `full` bugs in full, and the others up to `max_shown` with their replay lines alone.
-fn bugs(summary: &Summary, width: usize, full: usize, max_shown: usize, max_elsewhere: usize) -> String {
+fn bugs(summary: &Summary, width: usize, full: usize, max_shown: usize, max_elsewhere: usize) -> Lines {
     let failures = &summary.failures;
     if failures.is_empty() {
-        return String::new();
+        return Lines::default();
     }
-    let mut text = format!("{}\n", counted(failures, 0).red().bold());
+    let mut text = Lines::from(format!("{}\n", counted(failures, 0).red().bold()));
     for failure in failures.iter().take(full) {
-        text += &describe_bug(failure, summary, width);
-        text += &in_other_scenarios(failure, max_elsewhere);
+        text += describe_bug(failure, summary, width);
+        text += in_other_scenarios(failure, max_elsewhere);
     }
     if failures.len() > full {
         text += "\n";
         for failure in failures.iter().take(max_shown).skip(full) {
-            text += &format!("{}    {}\n", title(failure, summary), failure.how_to_repeat().cyan());
+            text += Lines::from(title(failure, summary)) + command_row(failure.how_to_repeat());
         }
         let more = if failures.len() > max_shown {
             format!("and {} more; ", failures.len() - max_shown)
@@ -97,32 +98,36 @@ fn title(failure: &Failure, summary: &Summary) -> String {
 }
 
 /// Describes a bug in full: its shortest run, its explanation, and the commands with which to investigate it.
-fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
+fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> Lines {
     let Failure { scenario, seed, .. } = failure;
     let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
     let place = format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" });
     let explanation = abridge_explanation(failure, summary, width);
 
-    let mut text = format!("\n{}    {place}\n{explanation}", title(failure, summary));
-    text += &format!("    {}\n", failure.how_to_repeat().cyan());
-    for next in failure.next_steps() {
-        text += &format!("    {}\n", next.cyan());
-    }
-    text.extend(failure.file_systems.iter().flat_map(file_systems::lines).map(|line| format!("    {line}\n")));
+    let mut text = Lines::from(format!("\n{}    {place}\n{explanation}", title(failure, summary)));
+    text += command_row(failure.how_to_repeat());
+    text.extend(failure.next_steps().iter().map(command_row));
+    text.extend(
+        failure.file_systems.iter().flat_map(file_systems::lines).map(|line| Lines::from("    ") + line + "\n"),
+    );
     if let Some(bundle) = &failure.bundle {
         text += &format!("    bundle: {bundle}\n");
     }
     text
 }
 
+fn command_row(command: impl Into<Lines>) -> Lines {
+    Lines::from("    ") + Lines::highlighted(command) + "\n"
+}
+
 /// One run of each other scenario with the same failure. A good check catches many causes, so a fix needs them all.
-fn in_other_scenarios(failure: &Failure, max_shown: usize) -> String {
+fn in_other_scenarios(failure: &Failure, max_shown: usize) -> Lines {
     if failure.elsewhere.is_empty() {
-        return String::new();
+        return Lines::default();
     }
-    let mut text = "    in the other scenarios, it may have other causes:\n".to_owned();
+    let mut text = Lines::from("    in the other scenarios, it may have other causes:\n");
     for other in failure.elsewhere.iter().take(max_shown) {
-        text += &format!("    {}\n", other.how_to_repeat().cyan());
+        text += command_row(other.how_to_repeat());
         text.extend(other.bundle.iter().map(|bundle| format!("      bundle: {bundle}\n")));
     }
     text + &text::indented(&omission_note(failure.elsewhere.len(), max_shown))
@@ -205,17 +210,18 @@ fn paragraph(text: &str, width: usize) -> String {
 }
 
 /// The findings under their headings, with at most `max_shown` for each.
-fn findings(summary: &Summary, width: usize, max_shown: usize) -> String {
+fn findings(summary: &Summary, width: usize, max_shown: usize) -> Lines {
     let mut sections = Vec::new();
     for all in summary.findings().chunk_by(|one, next| one.topic == next.topic) {
-        let mut text = format!("{}\n", all[0].topic.heading(all.len()).red().bold());
+        let mut text = Lines::from(format!("{}\n", all[0].topic.heading(all.len()).red().bold()));
         for Finding { scenario, explanation, command, .. } in all.iter().take(max_shown) {
-            text += &format!("\n  {scenario}\n{}    {}\n", paragraph(explanation, width), command.cyan());
+            text += format!("\n  {scenario}\n{}", paragraph(explanation, width));
+            text += command_row(command);
         }
         text += &omission_note(all.len(), max_shown);
         sections.push(text);
     }
-    sections.join("\n")
+    Lines::sections(sections)
 }
 
 /// The line that ends a list of `all` items, of which only `max_shown` are shown.
@@ -260,11 +266,11 @@ fn describe_searches(title: &str, searches: &[Search]) -> String {
 }
 
 /// Describes the runs that were invalid, nondeterministic or impossible to make.
-fn harness_failures(summary: &Summary, max_shown: usize) -> String {
-    let mut text = String::new();
+fn harness_failures(summary: &Summary, max_shown: usize) -> Lines {
+    let mut text = Lines::default();
     if let Some(RunError { scenario, seed, replay, .. }) = &summary.bad_scenario {
         let title = format!("{scenario} is invalid with seed {seed}, and the sweep ended there");
-        text += &format!("{}\n  {}\n", title.red().bold(), replay.cyan());
+        text += Lines::from(format!("{}\n  ", title.red().bold())) + Lines::highlighted(replay) + "\n";
     }
     for (n, what) in
         [(summary.nondeterministic, "ran nondeterministically"), (summary.harness_failures, "could not be run")]
@@ -277,7 +283,8 @@ fn harness_failures(summary: &Summary, max_shown: usize) -> String {
     for Harness { error, .. } in summary.harness_examples.iter().take(max_shown) {
         let place = format!("{} seed {}", error.scenario, error.seed);
         let what = text::clipped(text::EXCERPT_BYTES, &error.what).replace('\n', "\n    ");
-        text += &format!("\n  {place}\n    {what}\n    {}\n", error.replay.cyan());
+        text += format!("\n  {place}\n    {what}\n");
+        text += command_row(&error.replay);
     }
     if summary.harness_examples.len() > max_shown {
         text += "  --verbose shows more\n";

@@ -15,18 +15,31 @@ use std::path::Path;
 use comfy_table::{Attribute, Cell, Color, Table};
 use owo_colors::OwoColorize;
 
+use crate::base::command_line::{CommandLine, DST};
 use crate::base::exit::Exit;
-use crate::base::text::{count, dst, grouped, quoted, short};
+use crate::base::lines::Lines;
+use crate::base::text::{count, grouped, quoted, short};
 use crate::catalog::registry::Registry;
 use crate::report::{checked, table, unmatched};
 use crate::sweep::summary::{ScenarioRow, Summary};
 
 /// The summary in `width` columns.
-pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbose: bool) -> String {
+pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbose: bool) -> Lines {
     let mut sections = failures::sections(summary, width, is_verbose);
+    sections.extend(work_done(summary, registry, width, is_verbose).into_iter().map(Lines::from));
 
-    // What the sweep has done.
-    sections.push(systems::text(summary, width));
+    // What the user should do next, and the verdict.
+    sections.extend(is_verbose.then(|| unexercised::text(&summary.unexercised, width).into()));
+    sections.push(unmatched::of_sweep(summary, is_verbose).into());
+    sections.push(attention::text(summary, is_verbose));
+    sections.extend(next_step(summary, registry));
+    sections.push(verdict(summary, is_verbose).into());
+    Lines::sections(sections)
+}
+
+/// The sections on what the sweep has done.
+fn work_done(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbose: bool) -> Vec<String> {
+    let mut sections = vec![systems::text(summary, width)];
     // A swarm examines crash states in a few of its runs, although nobody has asked for an exhaustive search.
     let crash_states = summary.crash_states.filter(|states| is_verbose || states.runs == summary.counts.runs);
     sections.extend(crash_states.map(|states| format!("{states}\n")));
@@ -50,16 +63,7 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
         sections.extend(details::sections(summary, registry, width));
     }
     sections.extend(summary.code_coverage.iter().flat_map(|all| code_coverage::sections(all, width, is_verbose)));
-
-    // What the user should do next, and the verdict.
-    sections.extend(is_verbose.then(|| unexercised::text(&summary.unexercised, width)));
-    sections.push(unmatched::of_sweep(summary, is_verbose));
-    sections.push(attention::text(summary, is_verbose));
-    sections.extend(next_step(summary, registry));
-    sections.push(verdict(summary, is_verbose));
-
-    sections.retain(|section| !section.is_empty());
-    sections.join("\n")
+    sections
 }
 
 /// The sections that follow the results of `dst test`: the bugs of earlier commits, and the code coverage.
@@ -165,7 +169,7 @@ struct PlantedSearch<'a> {
 
 /// Suggests a command that finds a planted bug, the one that needs the fewest seeds. This is done only after a sweep of
 /// several systems has passed, which is usually a user's first sweep.
-fn next_step(summary: &Summary, registry: &Registry<'_>) -> Option<String> {
+fn next_step(summary: &Summary, registry: &Registry<'_>) -> Option<Lines> {
     if summary.systems.len() < 2 || summary.verdict().exit() != Exit::Passed {
         return None;
     }
@@ -182,15 +186,15 @@ fn next_step(summary: &Summary, registry: &Registry<'_>) -> Option<String> {
         }
     }
     let PlantedSearch { seeds, scenario, bug } = searches.into_iter().min()?;
-    let command = format!("{} sweep {} --seeds {seeds} --planted {bug}", dst(), quoted(scenario));
-    Some(format!("--verbose shows the details. To see a failure, enable a planted bug:\n  {command}\n"))
+    let command = CommandLine::new("sweep", scenario).flag("--seeds", seeds).flag("--planted", bug);
+    Some(Lines::from("--verbose shows the details. To see a failure, enable a planted bug:\n  ") + command + "\n")
 }
 
 /// The last section: what was checked, the speed of the sweep, and its verdict.
 fn verdict(summary: &Summary, is_verbose: bool) -> String {
     let mut text = String::new();
     if let Some(shard) = summary.shard {
-        let title = format!("{shard}: `cargo dst merge` checks the expectations on the whole sweep");
+        let title = format!("{shard}: `{DST} merge` checks the expectations on the whole sweep");
         text += &format!("{}\n", title.yellow());
     }
     if let Some(label) = &summary.label {
