@@ -98,7 +98,8 @@ impl Connection {
         });
         let dest = format!("n{}", self.node);
         request["msg_id"] = msg_id.into();
-        self.wire.send(wire::message(msg_id, &self.id, &dest, request), self.wire.address(&dest)?);
+        self.wire
+            .send(wire::message(self.params.next_message_id(), &self.id, &dest, request), self.wire.address(&dest)?);
         let reply = async {
             loop {
                 let body = self.wire.receive().await["body"].take();

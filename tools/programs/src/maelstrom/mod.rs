@@ -54,9 +54,9 @@ impl System for Maelstrom {
 
     fn describe(m: &mut Manifest<Self>) {
         m.name(NAME, "A node that was written for Jepsen's Maelstrom");
-        m.role(NODE, node::serve).role(SERVICE, |params| services::serve(params.services.clone()));
+        m.role(NODE, node::serve).role(SERVICE, services::serve);
         m.client_role(CLIENT);
-        m.event::<node::Sent>().named_invariant(NAME, crate::violations::oracle);
+        m.event::<wire::Sent>().named_invariant(NAME, crate::violations::oracle);
         m.workload("init", workloads::init).suggest(Phase::Setup, "init");
         m.workload("requests", workloads::requests).suggest(Phase::Main, "requests");
         m.workload("final", workloads::finish).suggest(Phase::Final, "final");

@@ -5,22 +5,15 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use seedbed::net::Datagram;
-use seedbed::{codec, node, observe, select};
+use seedbed::{codec, node, select};
 use seedbed_linux::program::{Child, Program};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Map, Value as Json, json};
 
 use super::params::{Params, Workload};
 use super::wire::{self, INITIALIZER, SERVICES, Wire, excerpt};
 use crate::violations::report_violation;
-
-seedbed::event! {
-    /// A node has sent a message to a node or to a service.
-    "maelstrom.sent" => pub(super) struct Sent {
-        /// The `type` of its body.
-        kind: String,
-    }
-}
 
 /// The fields of a message that are needed to route it. The rest only has to be valid JSON.
 #[derive(Deserialize)]
@@ -30,6 +23,12 @@ struct Envelope<'a> {
     #[serde(borrow)]
     dest: Cow<'a, str>,
     body: Head,
+    #[serde(default, rename = "id", deserialize_with = "is_present")]
+    has_id: bool,
+}
+
+fn is_present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<bool, D::Error> {
+    IgnoredAny::deserialize(field).map(|_| true)
 }
 
 /// The fields of a body that any message can have.
@@ -94,7 +93,7 @@ impl Node {
             let topology: Map<_, _> = (0..count).map(|node| (id(node), neighbours(node))).collect();
             json!({ "type": step, "msg_id": msg_id, "topology": topology })
         };
-        child.write_line(&wire::message(msg_id, INITIALIZER, &own, &body));
+        child.write_line(&wire::message(self.params.next_message_id(), INITIALIZER, &own, &body));
     }
 
     /// Ends the initialization, and delivers the messages that have waited for that.
@@ -123,16 +122,9 @@ impl Node {
 
     /// Checks a line that the program has printed, and sends it to its destination.
     fn route(&mut self, child: &mut Child, line: String) {
-        let Envelope { src, dest, body } = match parse(&line) {
+        let Envelope { src, dest, body, has_id } = match parse(&line) {
             Ok(envelope) => envelope,
-            Err(why) => {
-                let expected = "a JSON object with `src`, `dest` and `body` in each line of standard output";
-                let help = "print all other output to standard error";
-                return report_violation(
-                    "bad-message",
-                    format!("expected {expected}, found `{}`: {why}; {help}", excerpt(line)),
-                );
-            }
+            Err(why) => return report_bad_message(&line, &why),
         };
 
         // The source need not be this node, because nodes forward requests unchanged.
@@ -146,10 +138,20 @@ impl Node {
             return self.report_unknown_id("unknown-destination", "dest", &line);
         };
 
-        self.wire.send(line, to);
-        if !self.wire.clients.contains(&to.node) {
-            observe!(Sent { kind: if let Json::String(kind) = body.kind { kind } else { String::new() } });
+        let id = self.params.next_message_id();
+        let message = if has_id {
+            // Maelstrom replaces the `id` of a message that a node forwards.
+            let message: Json = serde_json::from_str(&line).unwrap_or_default();
+            wire::message(id, &src, &dest, &message["body"])
+        } else {
+            // Most lines are passed on without building their bodies, which may have megabytes.
+            format!(r#"{{"id":{id},{}"#, &line.trim_start()[1..])
+        };
+        if message.len() as u64 >= codec::LIMIT {
+            return report_bad_message(&line, &too_long());
         }
+        self.wire.send(message, to);
+        wire::count_message(&src, &dest, &body.kind);
     }
 
     fn report_unknown_id(&self, about: &'static str, key: &str, line: &str) {
@@ -178,9 +180,19 @@ impl Node {
     }
 }
 
+fn report_bad_message(line: &str, why: &str) {
+    let expected = "a JSON object with `src`, `dest` and `body` in each line of standard output";
+    let help = "print all other output to standard error";
+    report_violation("bad-message", format!("expected {expected}, found `{}`: {why}; {help}", excerpt(line)));
+}
+
+fn too_long() -> String {
+    format!("a message must be shorter than {} MiB", codec::LIMIT >> 20)
+}
+
 fn parse(line: &str) -> Result<Envelope<'_>, String> {
     if line.len() as u64 >= codec::LIMIT {
-        return Err(format!("a message must be shorter than {} MiB", codec::LIMIT >> 20));
+        return Err(too_long());
     }
     // serde would also accept an array, and take its elements as the fields.
     if !line.trim_start().starts_with('{') {

@@ -104,6 +104,8 @@ pub(super) enum Workload {
 pub(super) struct Shared {
     /// For each node that has booted, the initialization request that it has yet to answer, or `None` if it is ready.
     pub unanswered: BTreeMap<NodeId, Option<&'static str>>,
+    /// The number of messages that have been sent, which is the `id` of the next.
+    pub messages: u64,
     /// The number of unique values that clients have generated.
     pub values: u64,
     /// For each slot among the keys in use, the total number of writes to the keys that have occupied it.
@@ -118,6 +120,13 @@ pub(super) struct Shared {
 }
 
 impl Params {
+    /// The `id` of a new message. As in Maelstrom, no two messages of a run have the same.
+    pub(super) fn next_message_id(&self) -> u64 {
+        let mut shared = self.shared.borrow_mut();
+        shared.messages += 1;
+        shared.messages - 1
+    }
+
     fn source(&self) -> Source<'_> {
         let options = BuildOptions {
             features: self.features.clone(),

@@ -103,7 +103,9 @@ impl Request for SetOp {
             Workload::GSet => ("value", "a list of integers as `value`"),
             _ => ("messages", "a list of integers as `messages`"),
         };
-        let values = || reply[field].as_array()?.iter().map(Json::as_i64).collect::<Option<_>>();
+        let integers = |list: &Json| list.as_array()?.iter().map(Json::as_i64).collect::<Option<_>>();
+        // Maelstrom's schema for a list accepts null, which is how Go writes an empty slice.
+        let values = || nullable(reply.get(field)?, integers).map(Option::unwrap_or_default);
         if self.is_read() { values().map(SetRet::Values).ok_or(expected) } else { Ok(SetRet::Done) }
     }
 }
@@ -198,6 +200,19 @@ fn micro_op(access: &Access) -> Json {
 /// Reads a value that may be null. Returns `Some(None)` for null, and `None` if `read` rejects the value.
 fn nullable<T>(value: &Json, read: impl Fn(&Json) -> Option<T>) -> Option<Option<T>> {
     if value.is_null() { Some(None) } else { read(value).map(Some) }
+}
+
+#[test]
+fn null_is_an_empty_list_but_no_empty_map() {
+    use seedbed::check::kafka::{LogOp, Offsets};
+
+    for (workload, field) in [(Workload::Broadcast, "messages"), (Workload::GSet, "value")] {
+        let read = |reply| SetOp::Read.result(workload, &reply).ok();
+        assert_eq!(read(json!({ field: null })), Some(SetRet::Values([].into())));
+        assert_eq!([read(json!({})), read(json!({ field: [null] }))], [None, None]);
+    }
+    let poll = |msgs: Json| LogOp::Poll { offsets: Offsets::new() }.result(Workload::Kafka, &json!({ "msgs": msgs }));
+    assert!(poll(json!({ "k": null })).is_ok() && poll(Json::Null).is_err());
 }
 
 #[test]

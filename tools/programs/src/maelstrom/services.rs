@@ -1,13 +1,13 @@
 //! The key/value stores and the timestamp oracle that nodes can use, as described in Maelstrom's `doc/services.md`.
 //! The seed decides how stale the replies of `seq-kv` and `lww-kv` are.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use seedbed::{rand, time};
 use serde_json::{Value as Json, json};
 
+use super::params::Params;
 use super::wire::{self, KEY_DOES_NOT_EXIST, MALFORMED_REQUEST, NOT_SUPPORTED, PRECONDITION_FAILED, Wire};
 
 /// How many changes a client of `seq-kv` may lag behind, as in Maelstrom.
@@ -40,9 +40,9 @@ struct Sequential {
 }
 
 /// The code of the services' node.
-pub(super) async fn serve(services: Rc<RefCell<Services>>) {
+pub(super) async fn serve(params: Rc<Params>) {
     let wire = Wire::open();
-    for id in 0.. {
+    loop {
         let message = wire.receive().await;
         let [src, dest] = ["src", "dest"].map(|key| message[key].as_str().unwrap_or(""));
         let request = &message["body"];
@@ -50,9 +50,10 @@ pub(super) async fn serve(services: Rc<RefCell<Services>>) {
         if request["type"] != "error"
             && let Some(to) = wire.address(src)
         {
-            let mut reply = services.borrow_mut().answer(dest, src, request);
+            let mut reply = params.services.borrow_mut().answer(dest, src, request);
             reply["in_reply_to"] = request["msg_id"].clone();
-            wire.send(wire::message(id, dest, src, &reply), to);
+            wire.send(wire::message(params.next_message_id(), dest, src, &reply), to);
+            wire::count_message(dest, src, &reply["type"]);
         }
     }
 }

@@ -1,12 +1,12 @@
-//! Carries Maelstrom's messages over the simulated network. Each line that a node prints travels unchanged as one
-//! datagram.
+//! Carries Maelstrom's messages over the simulated network. Each line that a node prints gets an `id`, and travels as
+//! one datagram.
 
 use std::fmt::Display;
 
 use seedbed::codec::{self, Description};
 use seedbed::net::UdpSocket;
 use seedbed::trace::{Data, Fields};
-use seedbed::{Addr, NodeId, node};
+use seedbed::{Addr, NodeId, node, observe};
 use serde_json::Value as Json;
 
 /// The roles. `node-0` has the id `n0`, and `client-0` has `c1`.
@@ -28,6 +28,14 @@ pub(super) const NOT_SUPPORTED: i64 = 10;
 pub(super) const MALFORMED_REQUEST: i64 = 12;
 pub(super) const KEY_DOES_NOT_EXIST: i64 = 20;
 pub(super) const PRECONDITION_FAILED: i64 = 22;
+
+seedbed::event! {
+    /// A node or a service has sent a message that involves no client.
+    "maelstrom.sent" => pub(super) struct Sent {
+        /// The `type` of its body.
+        kind: String,
+    }
+}
 
 /// The socket of the running node, and the addresses of all ids.
 pub(super) struct Wire {
@@ -69,6 +77,14 @@ impl Wire {
     }
 }
 
+/// Emits [`Sent`] for a message of this type. As in Maelstrom's statistics, `src` and `dest` decide whether it counts,
+/// so a client's request that a node forwards unchanged does not.
+pub(super) fn count_message(src: &str, dest: &str, kind: &Json) {
+    if [src, dest].iter().all(|id| number_after('c', id).is_none()) {
+        observe!(Sent { kind: kind.as_str().unwrap_or_default().to_owned() });
+    }
+}
+
 /// The number in an id that begins with `prefix`. Spellings such as `n01` and `n+1` are not valid ids.
 fn number_after(prefix: char, id: &str) -> Option<usize> {
     let digits = id.strip_prefix(prefix)?;
@@ -78,8 +94,7 @@ fn number_after(prefix: char, id: &str) -> Option<usize> {
     digits.parse().ok()
 }
 
-/// Formats a message of a client, a service or the initializer. It has an `id`, because Maelstrom's messages have one,
-/// and some nodes rely on that.
+/// Formats a message. It has an `id`, because Maelstrom's messages have one, and some nodes rely on that.
 pub(super) fn message(id: u64, src: &str, dest: &str, body: &Json) -> String {
     format!(r#"{{"id":{id},"src":"{src}","dest":"{dest}","body":{body}}}"#)
 }

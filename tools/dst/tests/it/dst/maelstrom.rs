@@ -1,6 +1,8 @@
 //! `dst maelstrom`, with the node of `sim/testing/programs`.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use e2e::{Ended, Exit, assert_has};
@@ -236,8 +238,49 @@ fn the_summary_has_what_the_challenges_grade() {
 }
 
 #[test]
+fn a_read_may_return_null_for_no_messages() {
+    let reply = r#"{"src":"n0","dest":"c1","body":{"type":"read_ok","in_reply_to":ID,"messages":null}}"#;
+    // The reply is valid. But it is also the final one, so the messages are lost.
+    assert_has(&failure(&format!("-w broadcast --node-count 1 -- on:read {reply}")), &["eventual:lost"]);
+}
+
+#[test]
+fn each_message_has_an_id_of_its_own_and_counts_unless_it_involves_a_client() {
+    // The node prints each line that it receives, answers `init`, and writes to itself and to a service.
+    let test = Test::new();
+    let script = test.0.path().join("s.toml.sh");
+    let body = r#"#!/bin/sh
+        read -r line; echo "$line" >&2
+        echo '{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}'
+        echo ' {"src":"n0","dest":"n0","body":{"type":"without"}}'
+        echo '{"id":0,"src":"n0","dest":"n0","body":{"type":"with"}}'
+        echo '{"src":"n0","dest":"lin-tso","body":{"type":"ts","msg_id":1}}'
+        while read -r line; do echo "$line" >&2; done"#;
+    fs::write(&script, body).unwrap();
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+    let swept = test.maelstrom("--json -w echo --bin FILE.sh --node-count 1 --concurrency 3").expect(Exit::BugFound);
+    // The reply of the service is the fourth.
+    assert_eq!(swept.summary()["counters"]["maelstrom.sent"], 4);
+
+    let records = test.dst("replay FILE 0 --json --kind log").json();
+    let lines = records.iter().filter_map(|record| record["text"].as_str());
+    let messages =
+        Vec::from_iter(lines.filter_map(|line| serde_json::from_str::<Value>(&line[line.find('{')?..]).ok()));
+    let kinds = BTreeSet::from_iter(messages.iter().map(|message| message["body"]["type"].as_str().unwrap()));
+    assert_eq!(kinds, ["echo", "init", "ts_ok", "with", "without"].into());
+    let ids = BTreeSet::from_iter(messages.iter().map(|message| message["id"].as_u64().unwrap()));
+    assert_eq!(ids.len(), messages.len(), "{messages:?}");
+}
+
+#[test]
+fn a_request_that_is_forwarded_with_the_client_as_its_source_is_not_counted() {
+    let counters = passes("-w lin-kv -- lin-kv")["counters"].take();
+    assert!(counters["ops_ok"].as_u64() > Some(0), "{counters}");
+    assert_eq!(counters["maelstrom.sent"].as_u64().unwrap_or(0), 0);
+}
+
+#[test]
 fn a_script_sees_the_files_beside_it() {
-    use std::os::unix::fs::PermissionsExt;
     let test = Test::new();
     let script = test.0.path().join("s.toml.sh");
     fs::write(&script, "#!/usr/bin/env sh\nexec cat \"$(dirname \"$0\")/beside\"\n").unwrap();

@@ -119,7 +119,9 @@ fn list_requests(title: &str, names: &[String], is_verbose: bool) -> String {
 /// them.
 fn maelstrom_figures(summary: &Summary) -> Option<String> {
     let rows = summary.scenarios.iter().filter(|row| row.system == "maelstrom");
-    let operations: u64 = rows.map(ScenarioRow::operations).sum();
+    // Maelstrom's Kafka client commits the offsets of a poll within the same operation.
+    let commits = |row: &ScenarioRow| row.counters.get("op.commit_offsets.ok").copied().unwrap_or(0);
+    let operations: u64 = rows.map(|row| row.operations() - commits(row)).sum();
     if operations == 0 {
         return None;
     }
