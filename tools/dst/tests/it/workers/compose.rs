@@ -92,6 +92,153 @@ fn each_key_that_cannot_be_honoured_is_named_and_nothing_is_written() {
     assert!(!project.path("scenarios").exists());
 }
 
+/// The keys of a service in the Compose specification that are not converted, with a dot for a key within a table.
+const LEFT_OUT: &str = "\
+    annotations attach blkio_config cap_add cap_drop cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period \
+    cpu_rt_runtime cpu_shares cpus cpuset develop dns dns_opt dns_search domainname extra_hosts init label_file labels \
+    logging mem_limit mem_reservation mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit platform \
+    pull_policy pull_refresh_after read_only security_opt shm_size stdin_open stop_grace_period stop_signal sysctls \
+    ulimits healthcheck.retries deploy.endpoint_mode deploy.labels deploy.mode deploy.placement deploy.resources \
+    deploy.rollback_config deploy.update_config deploy.restart_policy.delay deploy.restart_policy.max_attempts \
+    deploy.restart_policy.window";
+const REFUSED: &str = "\
+    cgroup cgroup_parent credential_spec device_cgroup_rules devices external_links gpus group_add ipc isolation \
+    mac_address models network_mode pid post_start pre_start pre_stop privileged provider runtime storage_opt umask \
+    use_api_socket userns_mode uts volumes_from";
+
+/// Writes `c.json` with the service `a`, which has some keys. Returns their full names.
+fn write_service_with(project: &Project, keys: &str) -> Vec<String> {
+    let mut service = json!({ "image": "a" });
+    for key in keys.split_whitespace() {
+        *key.split('.').fold(&mut service, |table, name| &mut table[name]) = "1".into();
+    }
+    project.write("c.json", json!({ "services": { "a": service } }).to_string());
+    keys.split_whitespace().map(|key| format!("services.a.{key}")).collect()
+}
+
+#[track_caller]
+fn assert_names(text: &str, keys: &[String]) {
+    let missing = keys.iter().filter(|key| !text.split_whitespace().any(|word| word == *key));
+    assert_eq!(Vec::from_iter(missing), [""; 0], "{text}");
+}
+
+/// Imports a project with these further arguments, and returns the scenario without checking its images.
+#[track_caller]
+fn imported(compose: &serde_json::Value, args: &str) -> String {
+    let project = isolated_project();
+    project.write("c.json", compose.to_string());
+    project.dst(&format!("new scenario c.json app {args}")).expect(Exit::Passed);
+    project.read(SCENARIO)
+}
+
+fn roles_of(scenario: &str) -> toml::Value {
+    scenario.parse::<Table>().unwrap()["system"]["roles"].clone()
+}
+
+#[test]
+fn each_key_of_a_service_that_is_not_converted_is_named() {
+    let project = isolated_project();
+    let refused = write_service_with(&project, REFUSED);
+    assert_names(&only_error(&project, "new scenario c.json app"), &refused);
+
+    let left_out = write_service_with(&project, LEFT_OUT);
+    project.dst("new scenario c.json app").expect(Exit::Passed);
+    assert_names(&project.read(SCENARIO), &left_out);
+}
+
+#[test]
+fn the_keys_of_definitions_and_of_the_project_are_named() {
+    let services = json!({ "a": { "secrets": [{ "source": "s", "uid": "1" }] } });
+    let with_secret = |definition: serde_json::Value| json!({ "services": services, "secrets": { "s": definition } });
+    let scenario = imported(&with_secret(json!({ "name": "s", "environment": "S", "labels": { "a": "b" } })), "");
+    assert_has(&scenario, &["secrets.s.labels", "services.a.secrets.uid"]);
+
+    let project = isolated_project();
+    let mut compose = with_secret(json!({ "environment": "S", "template_driver": "golang" }));
+    compose["models"] = json!({ "m": { "model": "m" } });
+    compose["jobs"] = json!({ "j": { "image": "j" } });
+    project.write("c.json", compose.to_string());
+    assert_has(&only_error(&project, "new scenario c.json app"), &["secrets.s.template_driver", "models", "jobs"]);
+}
+
+#[test]
+fn the_keys_of_a_service_that_becomes_the_client_are_named() {
+    let tests = json!({
+        "image": "t",
+        "command": ["pytest"],
+        "extra_hosts": ["a=10.1.1.1"],
+        "ports": [{ "target": 1, "protocol": "tcp" }],
+        "depends_on": { "db": { "condition": "service_started", "restart": true } },
+    });
+    let compose = json!({ "services": { "t": tests, "db": { "image": "db" } } });
+    let keys = ["services.t.extra_hosts", "services.t.depends_on.restart"];
+    assert_has(&imported(&compose, ""), &[keys[0], keys[1], "services.t.ports"]);
+    assert_has(&imported(&compose, "--service t -- true"), &keys);
+}
+
+#[test]
+fn each_port_is_imported_or_named() {
+    let with = |key: &str, value| json!({ "services": { "api": { "image": "api", key: value } } });
+    let exposed = with("expose", json!(["7000-7002", 80, "81/tcp"]));
+    let all = toml::Value::from(vec![80, 81, 7000, 7001, 7002]);
+    let scenario = imported(&exposed, "--exec api -- true");
+    assert_eq!(roles_of(&scenario)["client"]["tests"]["forward"]["api"], all);
+    assert!(!scenario.contains("services.api.expose"), "{scenario}");
+    assert_eq!(roles_of(&imported(&exposed, "-- true"))["api"]["publish"], all);
+    assert_has(&imported(&exposed, ""), &["services.api.expose"]);
+    assert_has(&imported(&with("expose", json!(["53/udp"])), "-- true"), &["services.api.expose"]);
+
+    let ports = json!([
+        { "target": 1, "published": "1", "protocol": "tcp", "mode": "ingress", "host_ip": "127.0.0.2" },
+        { "target": 2, "published": "2", "protocol": "udp" },
+        { "target": 3, "published": "30-39", "protocol": "tcp" },
+        { "target": 4, "protocol": "tcp" },
+    ]);
+    let scenario = imported(&with("ports", ports), "-- true");
+    assert_eq!(roles_of(&scenario)["client"]["tests"]["forward"]["api"], vec![1].into());
+    assert_has(&scenario, &["api.ports.host_ip", "api.ports (2/udp)", "api.ports (3/tcp)", "api.ports (4/tcp)"]);
+    assert!(!scenario.contains("ports.mode"), "{scenario}");
+
+    let project = isolated_project();
+    project.write("c.json", with("expose", json!(["9-1"])).to_string());
+    assert_has(&only_error(&project, "new scenario c.json app"), &["`9-1`"]);
+}
+
+#[test]
+#[ignore = "needs Docker Compose: .ci/run shop"]
+fn the_files_of_a_project_are_those_that_compose_merges() {
+    // Each file has a service of its own. The rows have the files, the `.env`, and the file that must be named.
+    let rows = [
+        ("compose.yaml docker-compose.override.yml", "", None),
+        ("docker-compose.yml compose.override.yaml", "", None),
+        ("compose.yaml compose.override.yml compose.override.yaml", "", Some("compose.override.yaml")),
+        ("compose.yaml a.yaml b.yaml", "COMPOSE_FILE=compose.yaml:a.yaml:b.yaml", None),
+        ("compose.yaml a.yaml", "COMPOSE_PATH_SEPARATOR=,\nCOMPOSE_FILE=a.yaml,./compose.yaml", None),
+        ("compose.yaml a.yaml compose.override.yml", "COMPOSE_FILE=compose.yaml:a.yaml", Some("compose.override.yml")),
+    ];
+    for (files, variables, unused) in rows {
+        let project = isolated_project();
+        let files = Vec::from_iter(files.split(' '));
+        for (index, file) in files.iter().enumerate() {
+            project.write(format!("app/{file}"), format!("services: {{ s{index}: {{ image: a }} }}"));
+        }
+        project.write("app/.env", variables);
+        project.dst(&format!("new scenario app/{} app", files[0])).expect(Exit::Passed);
+
+        let scenario = project.read(SCENARIO);
+        let roles = roles_of(&scenario);
+        let servers = roles.as_table().unwrap().keys().filter(|name| *name != "client");
+        let expected = project.shell("cd app && docker-compose config --services | sort").out;
+        assert_eq!(Vec::from_iter(servers), Vec::from_iter(expected.lines()), "{files:?}");
+        assert_has(&scenario, unused.as_slice());
+    }
+
+    let project = isolated_project().with_env("COMPOSE_FILE", "other.yaml");
+    project.write("compose.yaml", "services: { a: { image: a } }");
+    project.dst("new scenario compose.yaml app").expect(Exit::Passed);
+    assert_has(&project.read(SCENARIO), &["$COMPOSE_FILE"]);
+}
+
 const APPLICATION: &str = r#"
 services:
   db:

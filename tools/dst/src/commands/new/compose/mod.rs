@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `project` | runs Compose, and reads its output |
+//! | `sources`, `project` | finds the files that Compose merges; runs it, and reads its output |
 //! | `written`, `variables` | the texts with their references to variables; the placeholders for those |
 //! | `unsupported` | the keys that are left out or refused |
 //! | `suite`, `selection` | the service or the command of the tests; the servers that are imported |
@@ -19,6 +19,7 @@ mod names;
 mod project;
 mod role;
 mod selection;
+mod sources;
 mod suite;
 mod unsupported;
 mod variables;
@@ -86,6 +87,12 @@ pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Res
     let built = BTreeSet::from_iter(project.services.keys().filter(|name| project.is_application(name)).cloned());
     let refused = refused_services(&project, directory);
     let extent = if args.service().is_some() { Extent::RelatedToTests } else { Extent::AllServers };
+    if let Some(suite) = suite
+        && args.service().is_some()
+        && suite.origin == Origin::OwnService
+    {
+        note_replaced_service(&project, &suite.name, &mut unsupported);
+    }
     selection::select(&mut project, suite, extent, &refused, &mut unsupported);
     check_top_level(&project, &mut unsupported);
 
@@ -207,16 +214,23 @@ fn refused_services(project: &Project, directory: &Path) -> BTreeSet<String> {
     refused
 }
 
+/// Notes a service that is no server, and of which the command of `--service` takes only a part.
+fn note_replaced_service(project: &Project, name: &str, unsupported: &mut UnsupportedKeys) {
+    let why = "the tests get only the image, the variables, the user, the directory and the files of their service";
+    unsupported.note(format!("services.{name}"), why);
+    for key in unsupported::significant_keys(&project.services[name].other) {
+        unsupported.note(format!("services.{name}.{key}"), why);
+    }
+}
+
 /// Notes or refuses the keys outside of the services.
 fn check_top_level(project: &Project, unsupported: &mut UnsupportedKeys) {
     unsupported.add("", "", &project.other);
     for name in &project.unset {
         unsupported.note(format!("${name}"), "the variable is not set; a run needs it, unless you give it a default");
     }
-    if let Some(file) = &project.private_override {
-        let why = "the file is private, and its values would be committed; to include it, merge the files with \
-                   `docker compose config --no-interpolate`";
-        unsupported.note(file.display().to_string(), why);
+    for (name, why) in &project.left_out {
+        unsupported.note(name.clone(), why);
     }
     if project.services.is_empty() {
         unsupported.refuse("services".to_owned(), "no service would start; check COMPOSE_PROFILES");

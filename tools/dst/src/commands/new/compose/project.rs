@@ -4,6 +4,7 @@
 //! The import decides by these values, but writes the [texts with their references](super::written) to the scenario.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
@@ -17,10 +18,10 @@ use serde::de::DeserializeOwned;
 use toolchains::environment::{Outside, Variables};
 
 use super::names::host_path;
+use super::sources::Sources;
 use super::written::{Uninterpolated, Written};
 use crate::base::exit::BadInput;
 use crate::base::files;
-use crate::catalog::inputs::private;
 
 /// Earlier versions of Compose put the contents of each `env_file` into their output, even without interpolation.
 const OLDEST_COMPOSE: (u32, u32) = (2, 26);
@@ -44,9 +45,9 @@ pub(super) struct Project {
     /// The variables that the file uses and that have no value.
     #[serde(skip)]
     pub unset: Vec<String>,
-    /// The override file, if it was left out because it is private.
+    /// See [`Sources::left_out`].
     #[serde(skip)]
-    pub private_override: Option<PathBuf>,
+    pub left_out: Vec<(String, &'static str)>,
     /// The path of the `.env` beside the file, which need not exist.
     #[serde(skip)]
     pub variables_file: String,
@@ -76,7 +77,7 @@ pub(super) struct Service {
     pub networks: BTreeMap<String, Option<Attachment>>,
     pub links: Vec<String>,
     pub ports: Vec<Port>,
-    pub expose: Vec<String>,
+    pub expose: Vec<Exposed>,
     pub restart: Option<String>,
     pub tty: bool,
     pub scale: Option<u32>,
@@ -95,7 +96,8 @@ impl Service {
     /// The TCP ports in `ports` and `expose`, sorted and without duplicates.
     pub(super) fn tcp_ports(&self) -> Vec<u32> {
         let published = self.ports.iter().filter(|port| port.protocol == "tcp").map(|port| port.target.into());
-        let exposed = self.expose.iter().filter_map(|port| port.trim_end_matches("/tcp").parse::<u32>().ok());
+        let exposed =
+            self.expose.iter().filter(|entry| entry.is_tcp).flat_map(|entry| entry.ports.clone().map(u32::from));
         BTreeSet::from_iter(published.chain(exposed)).into_iter().collect()
     }
 
@@ -125,6 +127,30 @@ impl Service {
     }
 }
 
+/// An entry of `expose`, such as `80` or `7000-7010/udp`.
+#[derive(Clone, Deserialize)]
+#[serde(try_from = "serde_json::Value")]
+pub(super) struct Exposed {
+    pub ports: RangeInclusive<u16>,
+    pub is_tcp: bool,
+}
+
+impl TryFrom<serde_json::Value> for Exposed {
+    type Error = String;
+
+    fn try_from(entry: serde_json::Value) -> Result<Exposed, String> {
+        let text = entry.as_str().map_or_else(|| entry.to_string(), str::to_owned);
+        let (range, protocol) = text.split_once('/').unwrap_or((&text, "tcp"));
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        match (first.parse(), last.parse()) {
+            (Ok(first), Ok(last)) if first <= last => {
+                Ok(Exposed { ports: first..=last, is_tcp: protocol.eq_ignore_ascii_case("tcp") })
+            }
+            _ => Err(format!("expected a port or a range such as 7000-7010 in `expose`, found `{text}`")),
+        }
+    }
+}
+
 /// An entry of a service's `volumes`.
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
@@ -146,6 +172,8 @@ pub(super) struct FileDefinition {
     pub environment: Option<String>,
     /// The text, with its references.
     pub content: Option<String>,
+    #[serde(flatten)]
+    pub other: Other,
 }
 
 /// An entry of a service's `secrets` or `configs`, whose `source` names a [`FileDefinition`].
@@ -219,6 +247,10 @@ pub(super) struct Port {
     /// The port on the host. Compose prints it as a text, which may also be a range.
     pub published: Option<serde_json::Value>,
     pub protocol: String,
+    /// Compose adds `ingress` by itself.
+    pub mode: Option<String>,
+    #[serde(flatten)]
+    pub other: Other,
 }
 
 impl Port {
@@ -256,20 +288,21 @@ impl Project {
         }
 
         let config = ["--profile", "*", "config", "--format", "json"];
-        let all = run_compose(find_compose()?, file, &config)?;
+        let sources = Sources::find(file, &read_variables(file)?);
+        let all = run_compose(find_compose()?, file, &sources, &config)?;
         // Even without interpolation, some versions fill in the variables that a service lists without a value.
         let mut compose = find_compose()?;
         let is_needed = |name: &str| ["PATH", "HOME"].contains(&name) || name.starts_with("DOCKER_");
         compose.env_clear().envs(env::vars_os().filter(|(name, _)| is_needed(&name.to_string_lossy())));
         compose.args(["--env-file", "/dev/null"]);
-        let uninterpolated = run_compose(compose, file, &[&config[..], &["--no-interpolate"]].concat())?;
+        let uninterpolated = run_compose(compose, file, &sources, &[&config[..], &["--no-interpolate"]].concat())?;
 
         let mut project = Project::parse(file, &all.output, &uninterpolated.output)?;
         project.unset = all.unset;
-        project.private_override = override_of(file).filter(|path| private::is_private(path));
+        project.left_out.clone_from(&sources.left_out);
         if project.services.values().any(|service| !service.profiles.is_empty()) {
             // Compose refuses this if an active service depends on an inactive one. No profile counts as active then.
-            let active = run_compose(find_compose()?, file, &["config", "--services"])
+            let active = run_compose(find_compose()?, file, &sources, &["config", "--services"])
                 .map(|printed| printed.output)
                 .unwrap_or_default();
             for (name, service) in &project.services {
@@ -299,11 +332,10 @@ impl Project {
         // Compose doubles each `$`, so that it could read its own output.
         let mut project: Project = parse_json(file, &json.replace("$$", "$"))?;
         let mut written: Uninterpolated = parse_json(file, uninterpolated)?;
-        project.variables_file = host_path(&files::directory(file).join(".env"));
+        project.variables_file = variables_file(file);
 
         let read = |path: &Path| fs::read(path);
-        let unreadable = |error: Diagnostic| BadInput::error(error.title, "correct that file");
-        let outside = Outside::new(Some(&project.variables_file), &read).map_err(unreadable)?;
+        let outside = read_variables(file)?;
         for (name, service) in &mut project.services {
             let keys = written.services.remove(name).unwrap_or_default();
             service.written = Written::new(&keys, [&service.entrypoint, &service.command], &outside);
@@ -316,6 +348,20 @@ impl Project {
         }
         Ok(project)
     }
+}
+
+/// The path of the `.env` beside a Compose file.
+fn variables_file(file: &Path) -> String {
+    host_path(&files::directory(file).join(".env"))
+}
+
+/// The variables of the environment, and of that file.
+fn read_variables(file: &Path) -> Result<Outside> {
+    Outside::new(Some(&variables_file(file)), &|path: &Path| fs::read(path)).map_err(unreadable)
+}
+
+fn unreadable(error: Diagnostic) -> anyhow::Error {
+    BadInput::error(error.title, "correct that file")
 }
 
 fn parse_json<T: DeserializeOwned>(file: &Path, json: &str) -> Result<T> {
@@ -331,15 +377,9 @@ struct ComposeOutput {
     unset: Vec<String>,
 }
 
-/// The override file that Compose would merge with a file.
-fn override_of(file: &Path) -> Option<PathBuf> {
-    [file.with_extension("override.yaml"), file.with_extension("override.yml")].into_iter().find(|path| path.exists())
-}
-
-/// Runs Compose on a file and its override file. A private one is left out, since it may spell out passwords.
-fn run_compose(mut compose: Command, file: &Path, args: &[&str]) -> Result<ComposeOutput> {
-    compose.arg("--file").arg(file);
-    if let Some(path) = override_of(file).filter(|path| !private::is_private(path)) {
+/// Runs Compose on the files of a project, which errors name by `file`.
+fn run_compose(mut compose: Command, file: &Path, sources: &Sources, args: &[&str]) -> Result<ComposeOutput> {
+    for path in &sources.merged {
         compose.arg("--file").arg(path);
     }
     let output = compose.args(args).output()?;

@@ -13,13 +13,19 @@ use super::dumps::{self, Store};
 use super::names::{CLIENT, host_names, host_path, role_name};
 use super::project::{Condition, Healthcheck, Other, Port, Project, Service, unless_zero};
 use super::suite::{Origin, Suite};
-use super::unsupported::UnsupportedKeys;
+use super::unsupported::{UnsupportedKeys, significant_keys};
 use super::variables::Variables;
 
 /// The path of the script for a dump on its node.
 const DUMP: &str = "/seedbed/dump.sh";
 
 const NOTE_FIXED: &str = "it has the present values of its variables, since it must be known before a run";
+
+const NOTE_PORTS: &str = "nodes reach all ports of each other, and the host reaches none";
+
+const NOTE_NOT_FORWARDED: &str = "only a TCP port with one fixed number on the host is forwarded to the tests";
+
+const NOTE_PORT_OPTIONS: &str = "a forwarded port is on 127.0.0.1, and has no options";
 
 const MISREAD: &str =
     "a run would give it another value than Compose does; quote each variable, and let it stand for one word";
@@ -39,9 +45,7 @@ impl Converter<'_> {
     /// The role of a server. `suite` is the test suite of the project, if it has one.
     pub(super) fn server(mut self, suite: Option<&Suite>) -> Table {
         let mut role = self.common_keys(&role_name(self.name));
-        if !self.service.ports.is_empty() && suite.is_none_or(|suite| suite.origin != Origin::Host) {
-            self.note("ports", "nodes reach all ports of each other, and the host reaches none");
-        }
+        self.note_ports(suite);
         set(&mut role, "depends_on", self.dependencies());
         set_if_some(&mut role, "ready", self.ready());
         if self.restarts() {
@@ -87,6 +91,12 @@ impl Converter<'_> {
         if self.service.healthcheck.is_some() {
             self.note("healthcheck", why);
         }
+        if suite.origin == Origin::OwnService {
+            self.note_ports(None);
+            for dependency in self.service.depends_on.values() {
+                self.add_unsupported("depends_on.", &dependency.other);
+            }
+        }
 
         if self.service.tty {
             set(&mut role, "terminal", true);
@@ -94,6 +104,33 @@ impl Converter<'_> {
         // The table makes the command a test suite even if it is empty.
         role.insert("tests".to_owned(), self.tests(suite).into());
         role
+    }
+
+    /// Notes the entries of `ports` and `expose` that are not forwarded to the tests, or not with all their options.
+    fn note_ports(&mut self, suite: Option<&Suite>) {
+        let Service { ports, expose, .. } = self.service;
+        if suite.is_some_and(|suite| suite.origin == Origin::Host) {
+            for port in ports {
+                if port.on_host().is_none() {
+                    self.note(&format!("ports ({}/{})", port.target, port.protocol), NOTE_NOT_FORWARDED);
+                }
+                if port.mode.as_ref().is_some_and(|mode| mode != "ingress") {
+                    self.note("ports.mode", NOTE_PORT_OPTIONS);
+                }
+                for key in significant_keys(&port.other) {
+                    self.note(&format!("ports.{key}"), NOTE_PORT_OPTIONS);
+                }
+            }
+        } else if !ports.is_empty() {
+            self.note("ports", NOTE_PORTS);
+        }
+
+        // Docker needs `expose` for nothing but documentation. The import uses its TCP ports to forward and to wait.
+        let is_forwarded = suite.is_some_and(|suite| suite.origin == Origin::Exec && suite.name == self.name);
+        let is_awaited = suite.is_some() && self.health_check().is_none() && !self.is_awaited(Condition::Completed);
+        if expose.iter().any(|entry| !entry.is_tcp || !(is_forwarded || is_awaited)) {
+            self.note("expose", NOTE_PORTS);
+        }
     }
 
     /// Refuses each service that waits for the tests.

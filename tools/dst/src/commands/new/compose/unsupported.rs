@@ -12,12 +12,11 @@ use super::project::Other;
 /// Some prefixes of keys, and the reason that is shown for each key that begins with one of them.
 type Rule = (&'static [&'static str], &'static str);
 
+pub(super) const DOCKER_ONLY: &str = "it concerns only Docker's own tools";
+
 /// The keys that are left out with a note. The first matching rule applies.
 const LEFT_OUT: [Rule; 11] = [
-    (
-        &["annotations", "attach", "develop", "label", "logging", "platform", "pull_", "depends_on.restart"],
-        "it concerns only Docker's own tools",
-    ),
+    (&["annotations", "attach", "develop", "label", "logging", "platform", "pull_", "depends_on.restart"], DOCKER_ONLY),
     (
         &["blkio", "cpu", "mem", "oom", "pids_limit", "shm_size", "ulimits", "deploy.resources"],
         "limits are not applied",

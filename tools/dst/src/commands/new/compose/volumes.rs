@@ -11,6 +11,7 @@ use toml::{Table, Value, toml};
 use super::names::host_path;
 use super::project::{FileDefinition, FileReference, Mount};
 use super::role::Converter;
+use super::unsupported::{DOCKER_ONLY, significant_keys};
 
 /// The directories in which the host has its kernel's files and its daemons' sockets.
 const KERNEL_DIRECTORIES: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
@@ -59,6 +60,14 @@ impl Converter<'_> {
         let mut files = Table::new();
         for FileReference { source, target, other } in references {
             self.add_unsupported(table, other);
+            for key in definitions.get(source).iter().flat_map(|definition| significant_keys(&definition.other)) {
+                let name = format!("{table}{source}.{key}");
+                if key == "labels" {
+                    self.unsupported.note(name, DOCKER_ONLY);
+                } else {
+                    self.unsupported.refuse(name, "a file can only come from `file`, `environment` or `content`");
+                }
+            }
             let Some(entry) = definitions.get(source).and_then(|definition| self.convert_definition(definition)) else {
                 self.unsupported
                     .refuse(format!("{table}{source}"), "it needs an existing `file`, `environment` or `content`");
