@@ -4,6 +4,9 @@
 //! poll that sends them to the thread `network` of the receiver. Operations and faults are slices, and events are
 //! instants.
 //!
+//! The slices of one thread must nest, or Perfetto drops or misplaces them. So concurrent operations and faults get
+//! threads of their own, and a poll or an arrival that begins during another one ends with it.
+//!
 //! The field `ph` is the type of a trace event: `X` for a slice, `i` for an instant, `s` and `f` for the start and the
 //! end of a flow, and `M` for metadata.
 
@@ -17,11 +20,12 @@ use crate::exec::spool::Spool;
 
 /// The id of the process that shows the faults. The ids of nodes begin at 1.
 const FAULTS: usize = 0;
-/// The ids of the two threads of a node that are not tasks.
+/// The id of the thread of a node that receives its messages. The ids of its other threads follow.
 const NETWORK: u64 = 0;
-const OPERATIONS: u64 = 1;
-/// The length in microseconds of a slice that has no duration of its own. It is the time that a poll takes by default.
-const SHORT: f64 = 0.5;
+/// The length in nanoseconds of a slice that has no duration of its own. It is the time that a poll takes by default.
+const SHORT_NS: u64 = 500;
+/// The length in nanoseconds of the slice for the arrival of a message.
+const ARRIVAL_NS: u64 = 100;
 
 /// Whether a timeline needs the records of a kind.
 pub(crate) fn needs(kind: Kind) -> bool {
@@ -31,7 +35,14 @@ pub(crate) fn needs(kind: Kind) -> bool {
 /// Writes the trace. Times are microseconds, as the format has them, with nanoseconds behind the point.
 pub(crate) fn write(run: &Spool, file: &mut dyn Write) -> io::Result<()> {
     write!(file, r#"{{"displayTimeUnit":"ns","traceEvents":[{}"#, name(FAULTS, None, "faults"))?;
-    let mut timeline = Timeline { run, file, threads: BTreeMap::new(), running: None, faults: Vec::new() };
+    let mut timeline = Timeline {
+        run,
+        file,
+        threads: BTreeMap::new(),
+        busy_until: BTreeMap::new(),
+        running: None,
+        faults: Vec::new(),
+    };
     for (node, title) in run.nodes.iter().enumerate() {
         timeline.add(name(node + 1, None, title))?;
         timeline.add(name(node + 1, Some(NETWORK), "network"))?;
@@ -48,6 +59,8 @@ struct Timeline<'a> {
     file: &'a mut dyn Write,
     /// The thread id of each task, by process, incarnation and task number.
     threads: BTreeMap<(usize, u32, u32), u64>,
+    /// The end of the last poll or arrival of each process and thread, in nanoseconds.
+    busy_until: BTreeMap<(usize, u64), u64>,
     /// The process and the thread of the current poll. Events outside polls belong to the node's `network` thread.
     running: Option<(usize, u64)>,
     faults: Vec<FaultSlice>,
@@ -61,6 +74,20 @@ struct FaultSlice {
     to: Option<u64>,
 }
 
+/// Rows in which no two slices overlap. It holds the time at which each row becomes free.
+#[derive(Default)]
+struct Rows(Vec<u64>);
+
+impl Rows {
+    /// Puts a slice into the first free row, and returns the index of that row.
+    fn place(&mut self, from: u64, to: u64) -> u64 {
+        let row = self.0.iter().position(|end| *end <= from).unwrap_or(self.0.len());
+        self.0.resize(self.0.len().max(row + 1), 0);
+        self.0[row] = to;
+        row as u64
+    }
+}
+
 impl Timeline<'_> {
     fn add(&mut self, event: Value) -> io::Result<()> {
         // `Display` would pass each token to the file separately.
@@ -71,12 +98,26 @@ impl Timeline<'_> {
         node.and_then(|node| self.run.node(node)).map_or(FAULTS, |node| node + 1)
     }
 
+    /// Begins a slice that would like to last `length_ns`, and returns its duration in microseconds.
+    fn begin_slice(&mut self, pid: usize, tid: u64, at_ns: u64, length_ns: u64) -> f64 {
+        let end = self.busy_until.entry((pid, tid)).or_default();
+        if *end <= at_ns {
+            *end = at_ns + length_ns;
+        }
+        micros(*end - at_ns)
+    }
+
+    /// The first thread id that no task has.
+    fn next_thread(&self) -> u64 {
+        NETWORK + 1 + self.threads.len() as u64
+    }
+
     fn add_record(&mut self, record: &Record) -> io::Result<()> {
         let ts = micros(record.at_ns);
         let pid = self.process_of(record.node.as_deref());
         match &record.payload {
             Payload::Poll(task) => {
-                let next = OPERATIONS + 1 + self.threads.len() as u64;
+                let next = self.next_thread();
                 let tid = *self.threads.entry((pid, task.incarnation, task.number)).or_insert(next);
                 if tid == next {
                     let title =
@@ -84,7 +125,8 @@ impl Timeline<'_> {
                     self.add(name(pid, Some(tid), &title))?;
                 }
                 self.running = Some((pid, tid));
-                return self.add(json!({ "ph": "X", "name": "poll", "pid": pid, "tid": tid, "ts": ts, "dur": SHORT }));
+                let dur = self.begin_slice(pid, tid, record.at_ns, SHORT_NS);
+                return self.add(json!({ "ph": "X", "name": "poll", "pid": pid, "tid": tid, "ts": ts, "dur": dur }));
             }
             Payload::Fault(fault) => {
                 self.faults.push(FaultSlice { fault: fault.clone(), from: record.at_ns, to: None })
@@ -109,8 +151,10 @@ impl Timeline<'_> {
                 self.running = None;
                 let id = message.number;
                 let title = if message.name.is_empty() { "message" } else { &message.name };
+                let dur = self.begin_slice(pid, NETWORK, record.at_ns, ARRIVAL_NS);
                 self.add(json!({
-                    "ph": "X", "name": title, "pid": pid, "tid": NETWORK, "ts": ts, "dur": 0.1, "args": { "text": record.text },
+                    "ph": "X", "name": title, "pid": pid, "tid": NETWORK, "ts": ts, "dur": dur,
+                    "args": { "text": record.text },
                 }))?;
                 self.add(json!({
                     "ph": "f", "bp": "e", "name": "message", "cat": "message", "id": id, "pid": pid, "tid": NETWORK, "ts": ts,
@@ -123,15 +167,12 @@ impl Timeline<'_> {
     }
 
     fn add_faults(&mut self) -> io::Result<()> {
-        // Slices of one thread must not overlap, so each fault takes the first free row. `rows` has the time at which
-        // each row becomes free.
-        let mut rows: Vec<u64> = Vec::new();
+        let mut rows = Rows::default();
         for FaultSlice { fault, from, to } in std::mem::take(&mut self.faults) {
             let to = to.unwrap_or(if fault.is_instant { from } else { self.run.report.virtual_ns });
-            let row = rows.iter().position(|end| *end <= from).unwrap_or(rows.len());
-            rows.resize(rows.len().max(row + 1), 0);
-            rows[row] = to.max(from + 1);
-            let lasts = micros(to - from).max(SHORT);
+            let to = to.max(from + SHORT_NS);
+            let row = rows.place(from, to);
+            let lasts = micros(to - from);
             self.add(json!({
                 "ph": "X", "name": fault.description, "pid": FAULTS, "tid": row + 1, "ts": micros(from), "dur": lasts,
             }))?;
@@ -141,12 +182,22 @@ impl Timeline<'_> {
 
     fn add_operations(&mut self) -> io::Result<()> {
         let report = &self.run.report;
+        let mut rows_by_process: BTreeMap<usize, Rows> = BTreeMap::new();
         for line in report.history.iter().flatten() {
             let pid = self.process_of(Some(&line.node));
-            let lasts = micros(line.ended_ns.unwrap_or(report.virtual_ns) - line.invoked_ns);
+            let ended_ns = line.ended_ns.unwrap_or(report.virtual_ns);
+            let rows = rows_by_process.entry(pid).or_default();
+            let row_count = rows.0.len();
+            let tid = self.next_thread() + rows.place(line.invoked_ns, ended_ns);
+            if rows.0.len() > row_count {
+                self.add(name(pid, Some(tid), "operations"))?;
+            }
+
+            let lasts = micros(ended_ns - line.invoked_ns);
             let args = json!({ "outcome": line.outcome, "output": line.output });
             self.add(json!({
-                "ph": "X", "name": line.input, "pid": pid, "tid": OPERATIONS, "ts": micros(line.invoked_ns), "dur": lasts, "args": args,
+                "ph": "X", "name": line.input, "pid": pid, "tid": tid, "ts": micros(line.invoked_ns), "dur": lasts,
+                "args": args,
             }))?;
         }
         Ok(())

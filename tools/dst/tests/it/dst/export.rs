@@ -1,5 +1,6 @@
 //! `dst export`
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 
@@ -76,6 +77,61 @@ fn a_timeline_has_the_format_of_perfetto() {
     assert!(of("f").len() > 100 && of("f").iter().all(|flow| begun.contains(&&flow["id"])));
     let crash = events.iter().find(|event| event["name"] == "crash server-0").unwrap();
     assert_eq!((crash["ts"].as_f64(), crash["dur"].as_f64()), (Some(1_000_000.0), Some(200_000.0)));
+    assert_slices_nest(events);
+}
+
+/// Asserts Perfetto's rule that two slices of a thread are disjoint, or that one contains the other.
+#[track_caller]
+fn assert_slices_nest(events: &[Value]) {
+    let mut threads: BTreeMap<_, Vec<(i64, i64)>> = BTreeMap::new();
+    for event in events.iter().filter(|event| event["ph"] == "X") {
+        let [from, length] = ["ts", "dur"].map(|key| (event[key].as_f64().unwrap() * 1000.0).round() as i64);
+        threads.entry([event["pid"].as_u64(), event["tid"].as_u64()]).or_default().push((from, from + length));
+    }
+    assert!(!threads.is_empty());
+    for (thread, mut slices) in threads {
+        slices.sort_by_key(|(from, to)| (*from, -to));
+        let mut open_until = Vec::new();
+        for (from, to) in slices {
+            open_until.retain(|end| *end > from);
+            assert!(open_until.iter().all(|end| to <= *end), "a slice of {thread:?} from {from} ns crosses another");
+            open_until.push(to);
+        }
+    }
+}
+
+/// Two operations of one client overlap.
+const OVERLAPS: &str = r#"
+[system]
+name = "programs"
+[system.roles.client]
+count = 1
+command = "/bin/sh"
+args = ["-c", """
+say() { printf '{{"process": %s, "type": "%s", "f": "%s", "value": 1}\\n' "$@"; sleep 1; }
+say 0 invoke write; say 1 invoke read; say 0 ok write; say 1 ok read"""]
+history.model = "register"
+[[workload]]
+name = "program"
+"#;
+
+/// Messages arrive within nanoseconds of each other, and so do the polls that handle them.
+const CROWDED: &str = "\n[network]\nlatency = { uniform = ['1ns', '90ns'] }\n";
+
+#[test]
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+fn the_slices_of_concurrent_work_nest() {
+    let directory = tempfile::tempdir().unwrap();
+    let [scenario, trace] = ["s.toml", "trace.json"].map(|name| directory.path().join(name));
+    let native = fs::read_to_string("tests/scenarios/calm.toml").unwrap() + CROWDED;
+    for text in [OVERLAPS, &native] {
+        fs::write(&scenario, text).unwrap();
+        dst(&format!("export {} 0 --force --perfetto {}", scenario.display(), trace.display())).expect(Exit::Passed);
+        let trace: Value = serde_json::from_str(&fs::read_to_string(&trace).unwrap()).unwrap();
+        let events = trace["traceEvents"].as_array().unwrap();
+        assert!(events.iter().filter(|event| event["args"]["outcome"] == "ok").count() >= 2);
+        assert_slices_nest(events);
+    }
 }
 
 #[test]
