@@ -69,14 +69,12 @@ The level `eventual` requires that nothing is lost \
 by the end of the history, like Jepsen's set-full and total-queue checkers and Maelstrom's g-set and pn-counter. The \
 level `bounds` corresponds to Jepsen's counter checker.
 
-A history from `dst export` names the model to use. If no general model fits the operations, the verdict is unknown.
+A history from `dst export` names the model to use. If no general model fits the operations, the verdict is unknown. \
+For a history from Maelstrom, the model is the name of the workload.
 
 Examples:
   # check that a Jepsen history is linearizable, and draw the violation if it is not
   cargo dst check-history etcd.edn --model register -o etcd.html
-
-  # check a test of Maelstrom; the model is the name of its workload
-  cargo dst check-history store/latest/history.edn --model broadcast
 
   # export the transactions from a run of the example system txn, which needs a clone of Seedbed
   cargo dst export scenarios/txn/snapshot.toml 1 --history history.edn
