@@ -68,6 +68,7 @@ jobs:
           - programs_assertions
           - programs_panics
           - programs_maelstrom
+          - readers
           - programs_digests
           - races
           - protocols

@@ -2,7 +2,8 @@
 //!
 //! An existing file is replaced only if that loses nothing, or with `--force`. Nothing is lost if the file is empty, or
 //! if `dst` generated it as the same [`Kind`] of output and nobody has edited it since. To tell that, a generated file
-//! ends with a *mark*: a comment that names its kind and has a checksum of the text before it.
+//! ends with a *mark*: a comment, or another line without effect, that names its kind and has a checksum of the text
+//! before it.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -40,56 +41,86 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The text before and after the checksum in the mark.
-    fn mark(self) -> Option<(String, String)> {
+    /// The mark with which files of this kind are written.
+    fn mark(self) -> Option<Mark> {
         // The delimiters of a comment in each format.
         let markup = ("<!--", " -->");
         let hash = ("#", "");
         let roff = (r#".\""#, "");
-        let (name, (open, close)) = match self {
-            Kind::Junit => ("JUnit report", markup),
-            Kind::Markdown => ("summary", markup),
-            Kind::Lcov => ("tracefile", hash),
-            Kind::Page => ("page", markup),
-            Kind::Trends => ("report of trends", markup),
-            Kind::Scenario => ("scenario", hash),
-            Kind::ManualPage => ("manual page", roff),
-            Kind::Symbols => ("script", hash),
+        Some(match self {
+            Kind::Junit => Mark::comment("JUnit report", markup),
+            Kind::Markdown => Mark::comment("summary", markup),
+            // LCOV 2.0 rejects comments. A test name applies to the records after it, and there are none.
+            Kind::Lcov => Mark { before: "TN:generated_by_Seedbed_checksum_".to_owned(), after: "\n".to_owned() },
+            Kind::Page => Mark::comment("page", markup),
+            Kind::Trends => Mark::comment("report of trends", markup),
+            Kind::Scenario => Mark::comment("scenario", hash),
+            Kind::ManualPage => Mark::comment("manual page", roff),
+            Kind::Symbols => Mark::comment("script", hash),
             Kind::Template | Kind::Record => return None,
-        };
-        let before =
-            format!("\n{open} Seedbed generated this {name}, and may replace it unless it is edited. Checksum: ");
-        Some((before, format!("{close}\n")))
+        })
+    }
+
+    /// The mark that earlier versions have written, if it differs.
+    fn former_mark(self) -> Option<Mark> {
+        (self == Kind::Lcov).then(|| Mark::comment("tracefile", ("#", "")))
     }
 
     /// The content of a file, followed by its mark if this kind has one.
     pub(crate) fn marked(self, content: impl Into<Vec<u8>>) -> Vec<u8> {
-        let mut content = content.into();
-        if let Some((before, after)) = self.mark() {
-            let checksum = XxHash3_64::oneshot(&content);
-            content.extend(format!("{before}{checksum:016x}{after}").bytes());
+        match self.mark() {
+            Some(mark) => mark.append_to(content.into()),
+            None => content.into(),
         }
-        content
     }
 
     /// Whether a regular file is an output of this kind that has not been edited since it was written.
     pub(crate) fn is_unedited(self, path: &Path) -> io::Result<bool> {
-        let Some((before, _)) = self.mark() else { return Ok(false) };
+        for mark in self.mark().into_iter().chain(self.former_mark()) {
+            if mark.ends(path)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// The text before and after the checksum in a mark.
+struct Mark {
+    before: String,
+    after: String,
+}
+
+impl Mark {
+    fn comment(name: &str, (open, close): (&str, &str)) -> Mark {
+        let before =
+            format!("\n{open} Seedbed generated this {name}, and may replace it unless it is edited. Checksum: ");
+        Mark { before, after: format!("{close}\n") }
+    }
+
+    fn append_to(&self, mut content: Vec<u8>) -> Vec<u8> {
+        let checksum = XxHash3_64::oneshot(&content);
+        content.extend(format!("{}{checksum:016x}{}", self.before, self.after).bytes());
+        content
+    }
+
+    /// Whether a regular file ends with this mark, and has the checksum that it names.
+    fn ends(&self, path: &Path) -> io::Result<bool> {
         // Another `dst` may replace the file meanwhile, so everything is read from one descriptor.
         let file = File::open(path)?;
         let len = file.metadata()?.len();
-        let mark_len = self.marked("").len() as u64;
+        let mark_len = self.append_to(Vec::new()).len() as u64;
         let Some(content_len) = len.checked_sub(mark_len) else { return Ok(false) };
 
         // A file that `dst` did not write may be huge, so look for the mark before reading the whole file.
-        let mut found = vec![0; before.len()];
+        let mut found = vec![0; self.before.len()];
         file.read_exact_at(&mut found, content_len)?;
-        if found != before.as_bytes() {
+        if found != self.before.as_bytes() {
             return Ok(false);
         }
         let mut whole = vec![0; len as usize];
         file.read_exact_at(&mut whole, 0)?;
-        Ok(self.marked(&whole[..content_len as usize]) == whole)
+        Ok(self.append_to(whole[..content_len as usize].to_vec()) == whole)
     }
 }
 

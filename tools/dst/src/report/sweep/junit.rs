@@ -84,11 +84,13 @@ fn xml(title: &str, cases: Vec<(&str, TestCase)>, time: Duration) -> Result<Stri
         let (name, _) = cases[0];
         let name = clean(name);
         let mut suite = TestSuite::new(&name);
-        for (_, case) in cases {
-            let mut case = case.clone();
-            case.set_classname(&name);
+        for (_, original) in cases {
+            let mut case = original.clone();
+            // Some readers take the time for granted, and would show NaN.
+            case.set_classname(&name).set_time(original.time.unwrap_or_default());
             suite.add_test_case(case);
         }
+        suite.set_time(cases.iter().filter_map(|(_, case)| case.time).sum());
         report.add_test_suite(suite);
     }
     let xml = report.to_string().context("cannot write the JUnit report")?;
@@ -140,9 +142,7 @@ fn scenario_case(row: &ScenarioRow, summary: &Summary) -> TestCase {
     let links: String = files.map(|file| format!("\n{ATTACHMENT}{}]]", clean(&file))).collect();
     let name = row.test.as_ref().map_or(&row.path, |test| &test.name);
     let mut case = TestCase::new(clean(name), scenario_status(row, &failures, summary));
-    if row.test.is_some() {
-        case.set_time(Duration::from_secs_f64(row.run_seconds));
-    }
+    case.set_time(Duration::from_secs_f64(row.run_seconds));
     let warnings = summary.warnings.iter().filter(|warning| warning.system == row.path);
     let warnings = String::from_iter(warnings.map(|warning| format!("{}\n", warning.text)));
     if !warnings.is_empty() {

@@ -2,8 +2,9 @@
 //!
 //! A breakpoint is hit only once, so each count is 0 or 1. A source file that several executables share has one record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
+use std::path::Path;
 
 use check::sort;
 
@@ -18,15 +19,29 @@ struct Record<'a> {
     lines: Vec<(u32, bool)>,
 }
 
-/// The records of all source files. Executables without line tables contribute none.
+/// The source files of an executable that get a record.
+///
+/// genhtml stops at a file that it cannot read, such as Go's generated `_testmain.go`, so only existing files count.
+/// But if none of the program's own files is here, the tracefile must be meant for another host, and keeps them.
+fn reported_files(executable: &ExecutableCoverage) -> BTreeSet<&str> {
+    let files = executable.by_file.iter().map(|file| &file.group);
+    let (present, missing): (Vec<_>, Vec<_>) = files.partition(|file| Path::new(&file.name).is_file());
+    let is_elsewhere = !present.iter().any(|file| file.is_own);
+    let kept = missing.into_iter().filter(|file| is_elsewhere && file.is_own);
+    present.into_iter().chain(kept).map(|file| file.name.as_str()).collect()
+}
+
+/// The records of the source files. Executables without line tables contribute none.
 pub(super) fn tracefile(executables: &[ExecutableCoverage]) -> String {
     let mut records: BTreeMap<&str, Record<'_>> = BTreeMap::new();
     for executable in executables {
-        for file in &executable.by_file {
+        let reported = reported_files(executable);
+        for file in executable.by_file.iter().filter(|file| reported.contains(file.group.name.as_str())) {
             records.entry(&file.group.name).or_default().lines.extend_from_slice(&file.by_line);
         }
         for function in &executable.by_function {
-            let Some((file, line)) = function.file.as_deref().zip(function.line) else { continue };
+            let file = function.file.as_deref().filter(|file| reported.contains(file));
+            let Some((file, line)) = file.zip(function.line) else { continue };
             let functions = &mut records.entry(file).or_default().functions;
             let (_, is_entered) = functions.entry(&function.name).or_insert((line, false));
             *is_entered |= function.entered;
@@ -53,6 +68,9 @@ impl Record<'_> {
         }
         let entered = functions.iter().filter(|(_, (_, is_entered))| *is_entered).count();
         writeln!(text, "FNF:{}\nFNH:{entered}", functions.len())?;
+
+        // LCOV 2 requires a count for the line on which a function begins, although that line may have no code.
+        self.lines.extend(self.functions.values());
 
         // A line counts as reached if any executable has reached it.
         sort::ascending(&mut self.lines);

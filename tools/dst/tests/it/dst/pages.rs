@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
-use e2e::{Exit, assert_has};
+use e2e::{Exit, assert_has, run};
+use serde_json::json;
 
 use super::dst;
 use super::merge::Results;
@@ -36,12 +38,14 @@ fn both_reports_show_bugs_unknown_runs_and_unmet_expectations() {
         &junit,
         &[
             r#"<testsuites name="dst sweep" tests="5" failures="1" errors="2" "#,
-            r#"<testcase name="tests/scenarios/calm.toml" classname="forgetful">"#,
+            r#"<testcase name="tests/scenarios/calm.toml" classname="forgetful" time=""#,
             r#"<failure message="linearizable" type="linearizable">"#,
             r#"<error message="expect:partition" type="expect:partition">"#,
             r#"type="vacuous:no-operation-completed">"#,
         ],
     );
+    let elements = junit.lines().filter(|line| line.trim_start().starts_with("<test"));
+    assert_eq!(Vec::from_iter(elements.filter(|element| !element.contains(" time=\""))), [""; 0]);
     assert_has(
         &markdown,
         &[
@@ -56,6 +60,44 @@ fn both_reports_show_bugs_unknown_runs_and_unmet_expectations() {
             &format!("| `crash` | {} |", summary["counters"]["crash"]),
         ],
     );
+}
+
+/// Prints each suite with its cases, as the package junitparser reads a report.
+const READ_JUNIT: &str = "
+import json, sys, junitparser
+def case(it):
+    return {'name': it.name, 'time': it.time, 'results': [type(result).__name__ for result in it.result]}
+for suite in junitparser.JUnitXml.fromstring(sys.argv[1].encode()):
+    counts = {'tests': suite.tests, 'failures': suite.failures, 'errors': suite.errors, 'skipped': suite.skipped}
+    print(json.dumps({'name': suite.name, 'time': suite.time, 'counts': counts, 'cases': [case(it) for it in suite]}))
+";
+
+#[test]
+#[ignore = "needs junitparser: .ci/run readers"]
+fn junitparser_reads_each_kind_of_result() {
+    for (flags, exit, expected) in [
+        ("tests/scenarios/calm.toml --seeds 2", Exit::Passed, &[][..]),
+        ("tests/others/failing.toml tests/others/vacuous.toml --seeds 3", Exit::BugFound, &["Error", "Failure"]),
+        ("tests/others/failing.toml tests/scenarios --seeds 3 --fail-fast", Exit::BugFound, &["Failure", "Skipped"]),
+        ("tests/others/no-such-file.toml", Exit::BadInput, &["Error"]),
+    ] {
+        let (junit, _) = reports(flags, exit);
+        let suites = run(Command::new("python3").args(["-c", READ_JUNIT, &junit])).expect_success().json();
+        assert!(!suites.is_empty(), "{junit}");
+        let mut all = Vec::new();
+        for suite in &suites {
+            let cases = suite["cases"].as_array().unwrap();
+            assert!(cases.iter().chain([suite]).all(|element| element["time"].is_number()), "{suite}");
+            let results = Vec::from_iter(cases.iter().flat_map(|case| case["results"].as_array().unwrap()));
+            let count = |kind: &str| results.iter().filter(|result| **result == kind).count();
+            let [failures, errors, skipped] = ["Failure", "Error", "Skipped"].map(count);
+            let counts = json!({ "tests": cases.len(), "failures": failures, "errors": errors, "skipped": skipped });
+            assert_eq!(suite["counts"], counts);
+            all.extend(results);
+        }
+        assert_eq!(all.is_empty(), expected.is_empty(), "{junit}");
+        assert!(expected.iter().all(|kind| all.iter().any(|result| *result == kind)), "{junit}");
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! `dst sweep --coverage`, on the programs in `tests/code_coverage`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+use std::{env, fs};
 
 use e2e::{Ended, Exit, Project, assert_has};
 use serde_json::{Value, json};
@@ -85,6 +85,9 @@ fn assert_lines(lcov: &str, file: &str, source: &str) -> String {
     let sums = ["LF:", "LH:", "FNF:", "FNH:"].map(|key| values(key).next().unwrap().parse::<usize>().unwrap());
     let hit = counts.values().filter(|count| **count == "1").count();
     assert_eq!(sums, [counts.len(), hit, values("FN:").count(), values("FNDA:1,").count()]);
+    for function in values("FN:") {
+        assert!(counts.contains_key(function.split_once(',').unwrap().0), "{function} has no count for its line");
+    }
     record.to_owned()
 }
 
@@ -170,6 +173,75 @@ fn a_stripped_executable_has_its_exported_names_and_otherwise_addresses() {
     assert_eq!((unnamed.clone().count(), unnamed.filter(|function| function["entered"] == true).count()), (9, 1));
     let ended = project.dst("sweep s.toml --seeds 1 --coverage=out.info").expect(Exit::Passed);
     ended.mentions(&["no symbols for 9 functions", "`out.info` has no records"]);
+}
+
+/// The paths in the records of a tracefile.
+fn sources(lcov: &str) -> Vec<&str> {
+    lcov.lines().filter_map(|line| line.strip_prefix("SF:")).collect()
+}
+
+#[test]
+fn a_tracefile_has_only_records_and_omits_generated_sources() {
+    let project = misbehaving();
+    project.write("subject.c", C);
+    project.write("generated.c", "int generated(void) { return 1; }");
+    project.shell("cc -pthread -g subject.c generated.c -o subject && rm generated.c");
+    write_scenario(&project, "'./subject'", "");
+    let tracefile = || {
+        project.dst("sweep s.toml --seeds 1 --coverage=out.info").expect(Exit::Passed);
+        project.read("out.info")
+    };
+
+    let lcov = tracefile();
+    assert!(matches!(sources(&lcov)[..], [file] if file.ends_with("/subject.c")), "{lcov}");
+    let keys = ["TN:", "SF:", "FN", "DA:", "LF:", "LH:", "end_of_record"];
+    assert!(lcov.lines().all(|line| keys.iter().any(|key| line.starts_with(key))), "{lcov}");
+
+    // Without any of its sources, the program's records are kept for a host that has them.
+    fs::remove_file(project.path("subject.c")).unwrap();
+    assert_eq!(sources(&tracefile()).len(), 2);
+}
+
+/// Has each `genhtml` in the variable `GENHTML` render `out.info`, and checks that a source file has a page.
+#[track_caller]
+fn assert_genhtml_renders(project: &Project, file: &str) {
+    for genhtml in env::var("GENHTML").unwrap().split_whitespace() {
+        project.shell(&format!("rm -rf html && {genhtml} --quiet --output-directory html out.info"));
+        assert_ne!(project.shell(&format!("find html -name {file}.gcov.html")).out, "", "{genhtml}");
+    }
+}
+
+#[test]
+#[ignore = "needs LCOV: .ci/run readers"]
+fn genhtml_renders_the_coverage_of_c() {
+    for flags in ["-g", "-g -O2 -static"] {
+        let project = in_c(flags);
+        project.dst("sweep s.toml --seeds 1 --coverage=out.info").expect(Exit::Passed);
+        assert_genhtml_renders(&project, "subject.c");
+    }
+}
+
+#[test]
+#[ignore = "needs LCOV and Go: .ci/run readers"]
+fn genhtml_renders_the_coverage_of_a_go_test() {
+    let project = misbehaving();
+    project.write("go.mod", "module example.com/sum\ngo 1.18\n");
+    project.write("sum.go", "package sum\n\nfunc Sum[T int | int64](a, b T) T {\n\treturn a + b\n}\n");
+    let test = "func TestSum(t *testing.T) {\n\tif Sum(1, 2) != 3 {\n\t\tt.Fail()\n\t}\n}\n";
+    project.write("sum_test.go", format!("package sum\n\nimport \"testing\"\n\n{test}"));
+    project.dst("test --seeds 1 --coverage=out.info").expect(Exit::Passed);
+    assert_genhtml_renders(&project, "sum_test.go");
+}
+
+#[test]
+#[ignore = "needs LCOV: .ci/run readers"]
+fn genhtml_renders_the_coverage_of_a_rust_test() {
+    let project = misbehaving();
+    project.write("Cargo.toml", "[package]\nname = 'sum'\nedition = '2021'\n[workspace]\n");
+    let sum = "pub fn sum<A: Into<i64>, B: Into<i64>>(a: A, b: B) -> i64 {\n    a.into() + b.into()\n}\n";
+    project.write("src/lib.rs", format!("{sum}#[test]\nfn adds() {{\n    assert_eq!(sum(1, 2), 3);\n}}\n"));
+    project.dst("test --seeds 1 --coverage=out.info").expect(Exit::Passed);
+    assert_genhtml_renders(&project, "lib.rs");
 }
 
 #[test]
