@@ -55,7 +55,35 @@ pub(super) fn tracefile(executables: &[ExecutableCoverage]) -> String {
 }
 
 impl Record<'_> {
+    /// Removes the functions that were not entered, but seem to contain a line that was reached.
+    ///
+    /// For C and C++, LCOV 2 assumes that a function ends where the next begins, and rejects such a contradiction. The
+    /// usual cause is a lambda, to which it attributes the rest of the enclosing function.
+    fn omit_contradictory_functions(&mut self) {
+        let reached =
+            BTreeSet::from_iter(self.lines.iter().filter(|(_, is_reached)| *is_reached).map(|(line, _)| *line));
+        // Functions that begin on the same line count as one.
+        let mut starts: BTreeMap<u32, bool> = BTreeMap::new();
+        for &(line, is_entered) in self.functions.values() {
+            *starts.entry(line).or_default() |= is_entered;
+        }
+
+        let mut omitted = BTreeSet::new();
+        let mut end = u32::MAX;
+        for (start, is_entered) in starts.into_iter().rev() {
+            if !is_entered && reached.range(start..end).next().is_some() {
+                omitted.insert(start);
+            } else {
+                end = start;
+            }
+        }
+        self.functions.retain(|_, (line, _)| !omitted.contains(line));
+    }
+
     fn write(mut self, path: &str, text: &mut String) -> std::fmt::Result {
+        if !path.ends_with(".go") && !path.ends_with(".rs") {
+            self.omit_contradictory_functions();
+        }
         writeln!(text, "SF:{path}")?;
         // Readers of the format end a function's name at a comma, but the type arguments of a generic function may
         // contain one.

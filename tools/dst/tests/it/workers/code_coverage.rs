@@ -222,6 +222,23 @@ fn genhtml_renders_the_coverage_of_c() {
 }
 
 #[test]
+#[ignore = "needs LCOV: .ci/run readers"]
+fn genhtml_renders_the_coverage_of_a_lambda_that_is_never_called() {
+    let source = "#include <functional>
+        int main(int count, char **) {
+            std::function<int()> never = [&] {
+                return count;
+            };
+            return count > 5 ? never() : 0;
+        }\n";
+    for level in ["-O0", "-O2"] {
+        let project = built("subject.cc", source, &format!("c++ -g {level} subject.cc -o subject"));
+        project.dst("test --seeds 1 --coverage=out.info -- ./subject").expect(Exit::Passed);
+        assert_genhtml_renders(&project, "subject.cc");
+    }
+}
+
+#[test]
 #[ignore = "needs LCOV and Go: .ci/run readers"]
 fn genhtml_renders_the_coverage_of_a_go_test() {
     let project = misbehaving();
