@@ -20,8 +20,11 @@ use crate::base::exit::BadInput;
 /// The name of the system that runs servers and applications.
 pub(crate) const PROGRAMS: &str = "programs";
 
+/// The name of the system that runs Maelstrom nodes.
+pub(crate) const MAELSTROM: &str = "maelstrom";
+
 /// The names of the built-in systems, whether or not this build has them.
-pub(crate) const SYSTEMS: [&str; 3] = [PROGRAMS, "maelstrom", TEST];
+pub(crate) const SYSTEMS: [&str; 3] = [PROGRAMS, MAELSTROM, TEST];
 
 const HOST_RUNS_PROGRAMS: bool = cfg!(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"));
 

@@ -12,6 +12,7 @@ use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output::{self, Destination, Kind};
 use crate::base::text;
+use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{LimitFlags, RunArgs};
@@ -120,7 +121,10 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
             .history
             .as_deref()
             .ok_or_else(|| BadInput::error("the run did not finish, so it has no history", help))?;
-        let lines = check::jepsen::renumbered(history);
+        let mut lines = check::jepsen::renumbered(history);
+        if run.report.system == programs::MAELSTROM {
+            lines.iter_mut().for_each(history::name_model_as_maelstrom);
+        }
         let appendix = history::Appendix::new(&run.report, run.of_clients);
         let text = history::serialize(&lines, appendix, file.path());
         write(file, "history", &|out| out.write_all(text.as_bytes()))?;

@@ -61,8 +61,9 @@ mod tests {
     fn an_absence_is_not_made_to_look_stronger_than_it_is() {
         let reruns =
             |model, failed, failed_otherwise| Reruns { model, failed, failed_otherwise, complete: 0, replay: None };
-        let line =
-            |runs, seeds, own, others| lines(&FileSystems { runs, seeds, own: reruns(Posix, own, 0), others }).concat();
+        let line = |runs, seeds, own, others| {
+            lines(&FileSystems { runs, seeds, own: reruns(Posix, own, 0), others }).remove(0).to_string()
+        };
         assert_eq!(
             line(32, 20, 2, vec![reruns(Ext4, 0, 4), reruns(Btrfs, 7, 0)]),
             "file systems: also on btrfs; not seen on ext4 with 20 seeds (32 runs, which is weak evidence: only 2 on \

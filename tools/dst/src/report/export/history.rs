@@ -62,6 +62,15 @@ pub(crate) enum Appended {
     Outdated,
 }
 
+/// Maelstrom's sets and counters only have to converge, whereas the models `set` and `counter` are linearizable.
+pub(crate) fn name_model_as_maelstrom(line: &mut lines::Line) {
+    match line.model.as_deref() {
+        Some("set") => line.model = Some("g-set".to_owned()),
+        Some("counter") => line.model = Some("pn-counter".to_owned()),
+        _ => {}
+    }
+}
+
 /// Hashes the lines of the operations without their line breaks, so that the style of line break does not matter.
 fn checksum(operations: &str) -> String {
     format!("{:016x}", XxHash3_64::oneshot(operations.lines().collect::<String>().as_bytes()))
@@ -106,11 +115,11 @@ pub(crate) fn split(text: &str) -> Result<(&str, Appended), ParseError> {
 
 /// Whether a file is a history, by its name.
 pub(crate) fn is_history(file: &Path) -> bool {
-    is_edn(file) || file.extension().is_some_and(|extension| extension == "jsonl")
+    is_edn(file) || files::has_extension(file, "jsonl")
 }
 
 fn is_edn(file: &Path) -> bool {
-    file.extension().is_some_and(|extension| extension == "edn")
+    files::has_extension(file, "edn")
 }
 
 /// Serializes a history in the format of `file`.

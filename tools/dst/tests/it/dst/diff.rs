@@ -53,9 +53,7 @@ fn files_are_compared_too() {
         assert!(dst(&format!("explain {a} --diff {b}")).expect(Exit::Passed).out.contains("the traces diverge"));
     }
     let whole = fs::read_to_string(file("a.txt")).unwrap();
-    for (text, why) in
-        [(&whole[..whole.len() - 3], "is truncated at line"), (&format!("{whole}noise\n"), "is not an event")]
-    {
+    for (text, why) in [(&whole[..whole.len() - 3], "is truncated"), (&format!("{whole}noise\n"), "is not an event")] {
         fs::write(file("b.txt"), text).unwrap();
         let ended = dst(&format!("explain {} --diff {}", file("a.txt"), file("b.txt"))).expect(Exit::BadInput);
         assert!(ended.err.contains(why), "{}", ended.err);
@@ -67,7 +65,8 @@ fn files_are_compared_too() {
 #[test]
 fn the_output_of_a_replay_is_a_trace() {
     let directory = tempfile::tempdir().unwrap();
-    let [first, second, json] = [("a", "1"), ("b", "2"), ("c", "1 --json")].map(|(name, arguments)| {
+    let runs = [("a", "1"), ("b", "2"), ("c", "1 --json"), ("d", "2 --json")];
+    let [first, second, json, other_json] = runs.map(|(name, arguments)| {
         let file = directory.path().join(name).display().to_string();
         fs::write(&file, dst(&format!("replay tests/scenarios/plain.toml {arguments} --trace")).out).unwrap();
         file
@@ -75,7 +74,13 @@ fn the_output_of_a_replay_is_a_trace() {
     let divergence = |other| dst(&format!("explain {first} --diff {other} --json")).expect(Exit::Passed).last();
     assert!(divergence(&first)["divergence"].is_null());
     assert!(divergence(&second)["divergence"].is_object());
-    dst(&format!("explain {json} --diff {json}")).expect(Exit::BadInput);
+
+    let of_json = |other| dst(&format!("explain {json} --diff {other} --json")).expect(Exit::Passed).last();
+    assert!(of_json(&json)["divergence"].is_null());
+    assert!(of_json(&other_json)["divergence"].is_object());
+    dst(&format!("explain {json} --diff {first}")).expect(Exit::BadInput);
+    fs::write(&other_json, &fs::read(&json).unwrap()[..30]).unwrap();
+    dst(&format!("explain {json} --diff {other_json}")).expect(Exit::BadInput);
 }
 
 #[test]

@@ -130,6 +130,23 @@ fn a_partition_loses_messages_and_the_failure_is_shrunk_and_explained() {
 }
 
 #[test]
+fn an_exported_set_or_counter_only_has_to_converge() {
+    for (flags, exit) in [
+        ("-w broadcast --latency 100 -- central", Exit::Passed),
+        ("-w broadcast -- alone", Exit::BugFound),
+        ("-w pn-counter --latency 100 -- central", Exit::Passed),
+        ("-w pn-counter -- alone", Exit::BugFound),
+    ] {
+        let test = Test::new();
+        test.maelstrom(flags).expect(exit);
+        for extension in ["jsonl", "edn"] {
+            test.dst(&format!("export FILE 0 --history FILE.{extension}")).expect(Exit::Passed);
+            test.dst(&format!("check-history FILE.{extension}")).expect(exit);
+        }
+    }
+}
+
+#[test]
 fn availability_is_a_share_of_the_operations() {
     let flags = |least| format!("-w echo --nemesis partition --availability {least} -- central");
     passes(&flags("0.5"));

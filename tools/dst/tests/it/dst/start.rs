@@ -34,6 +34,15 @@ fn a_server_that_never_starts_is_an_error_with_or_without_a_setup_phase() {
 }
 
 #[test]
+fn the_error_points_at_the_role_that_has_failed() {
+    let healthy = "[system.roles.healthy]\ncommand = 'sleep'\nargs = ['999']";
+    for script in ["exit 2", "sleep 999"] {
+        let error = error(&server(healthy, script, "ready.line = 'ready'"));
+        assert!(error.contains("| [system.roles.server]") && !error.contains("roles.healthy"), "{error}");
+    }
+}
+
+#[test]
 fn the_error_has_the_message_of_a_long_stack_trace_and_the_likeliest_declined_request() {
     let script = "unshare --net true 2>/dev/null; for n in 1 2 3; do cat /proc/self/made-up-$n 2>/dev/null; done
         echo 'Unhandled exception: no namespace'; for n in $(seq 30); do echo \"   at frame $n\"; done; exit 1";

@@ -67,7 +67,7 @@ const SEEDS_PER_SETUP: i64 = 50;
 const SEEDS_PER_SETUP_WITH_SUITE: i64 = 1000;
 
 pub(super) fn is_compose_file(argument: &str) -> bool {
-    [".yaml", ".yml", ".json"].iter().any(|extension| argument.ends_with(extension))
+    ["yaml", "yml", "json"].iter().any(|extension| files::has_extension(argument.as_ref(), extension))
 }
 
 /// Converts a Compose file. The comment of [`Part::System`] says what the scenario lacks.

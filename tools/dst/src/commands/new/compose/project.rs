@@ -280,10 +280,10 @@ impl Project {
     /// Reads a Compose file, or a JSON file that Compose has printed.
     pub(super) fn read(file: &Path) -> Result<Project> {
         let shown = file.display();
-        let text = crate::base::files::read_text(file)
+        let text = files::read_text(file)
             .map_err(|error| BadInput::error(format!("cannot read `{shown}`: {error}"), "correct the path"))?;
         // Compose has already applied the profiles to what it has printed.
-        if file.extension().is_some_and(|extension| extension == "json") {
+        if files::has_extension(file, "json") {
             return Project::parse(file, &text, &text);
         }
 
