@@ -59,6 +59,9 @@ pub(crate) struct Inputs {
     /// The name of each copy that does not have the name of its original.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed: BTreeMap<PathBuf, String>,
+    /// The errors of Git for which some files are omitted although they may be public.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub git_errors: BTreeSet<String>,
 }
 
 impl Inputs {
@@ -164,7 +167,7 @@ impl Inputs {
     ///
     /// As [`Inputs::copy_to`].
     pub(crate) fn copy_to_shared(&self, directory: &Path) -> Result<()> {
-        self.copy_closing(&private::find(self), directory, &[])
+        self.copy_closing(&private::find(self).files, directory, &[])
     }
 
     /// Makes the copies. Only the owner can read those of the `closed` files.

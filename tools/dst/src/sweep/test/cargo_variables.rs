@@ -35,17 +35,17 @@ pub(super) fn take_private(variables: &mut Variables, package: &Path) -> Variabl
     }
     let cargo_home = variables.get("CARGO_HOME").map(|home| Path::new(home).join("config.toml"));
     let configurations = package.ancestors().map(|directory| directory.join(".cargo/config.toml")).chain(cargo_home);
-    for text in configurations.filter_map(|file| read_unless_tracked(&file)) {
+    for text in configurations.filter_map(|file| read_unless_published(&file)) {
         values.extend(values_in_configuration(&text));
     }
-    for text in package.ancestors().filter_map(|directory| read_unless_tracked(&directory.join(".env"))) {
+    for text in package.ancestors().filter_map(|directory| read_unless_published(&directory.join(".env"))) {
         values.extend(dotenv::parse(&text, &|_| None).unwrap_or_default().into_values());
     }
     variables.extract_if(.., |name, value| is_candidate(name, value) && values.contains(value)).collect()
 }
 
-fn read_unless_tracked(file: &Path) -> Option<String> {
-    fs::read_to_string(file).ok().filter(|_| !private::is_tracked(file))
+fn read_unless_published(file: &Path) -> Option<String> {
+    fs::read_to_string(file).ok().filter(|_| !private::is_published(file))
 }
 
 /// The values in the table `[env]`, each of which is a string or a table with `value`.

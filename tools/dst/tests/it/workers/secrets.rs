@@ -224,6 +224,44 @@ fn a_bundle_leaves_out_private_files_and_a_replay_asks_for_them() {
     other.dst("replay bundle").expect(Exit::BugFound).mentions(&[".env`, and this one has other contents"]);
 }
 
+/// Runs a failing script as a test, and returns what `dst` has printed, and the bundle.
+fn bundle_script(project: &Project, script: &str) -> (String, PathBuf) {
+    project.write("test.sh", format!("{script}; exit 1"));
+    let ended = project.dst("test --seeds 1 --bundles out --no-shrink -- sh test.sh").expect(Exit::BugFound);
+    (ended.text(), only_bundle(project, "out"))
+}
+
+#[test]
+fn a_bundle_lacks_the_configuration_of_git_and_the_target_of_an_ignored_link() {
+    let project = empty_project();
+    track(&project, ".env out");
+    project.shell("git remote add origin https://user:s3cr3t@example.invalid/app");
+    project.shell("mkdir conf; echo s3cr3t >conf/dev; ln -s conf/dev .env");
+
+    let (_, bundle) = bundle_script(&project, "cat .env .git/config .git/HEAD >/dev/null");
+    assert_eq!(files_with(MARKER, &bundle), [] as [PathBuf; 0]);
+    assert_eq!(["config", "dev", "HEAD"].map(|name| copy_in(&bundle, name).is_some()), [false, false, true]);
+    project.dst(&format!("replay {}", bundle.display())).expect(Exit::BugFound);
+}
+
+#[test]
+fn a_bundle_says_why_git_has_refused_the_repository() {
+    let project = empty_project();
+    project.write("data", "public");
+    track(&project, "out");
+    // Git's own tests use this variable, since only root can give a directory away.
+    let project = project.with_env("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1");
+    let project = project.with_env("GIT_CONFIG_GLOBAL", "/dev/null").with_env("GIT_CONFIG_NOSYSTEM", "1");
+
+    let (printed, bundle) = bundle_script(&project, "cat data");
+    assert!(copy_in(&bundle, "data").is_none());
+    let inputs: Value = serde_json::from_str(&project.read(bundle.join("inputs.json"))).unwrap();
+    let help = inputs["git_errors"][0].as_str().unwrap().lines().last().unwrap().trim();
+    assert!(help.contains("safe.directory"), "{help}");
+    assert_eq!(printed.matches(help).count(), 1, "{printed}");
+    assert!(project.read(bundle.join("README.md")).contains(help));
+}
+
 #[test]
 fn a_closed_home_directory_keeps_its_settings_but_not_its_software() {
     let home = empty_project();

@@ -15,7 +15,7 @@ mod directory;
 mod readme;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -63,6 +63,8 @@ pub(crate) struct Bundles {
     /// The *early* bundles, which were written while the sweep was still running. The version of each reveals
     /// whether its directory has been replaced since.
     early: RefCell<BTreeMap<PathBuf, Version>>,
+    /// The errors of Git that the user has been shown.
+    git_errors: RefCell<BTreeSet<String>>,
 }
 
 impl Bundles {
@@ -73,7 +75,13 @@ impl Bundles {
     /// If the directory is not writable.
     pub(crate) fn create(directory: &Path, shrinks: bool) -> Result<Bundles> {
         output::prepare_directory(directory)?;
-        Ok(Bundles { directory: directory.to_owned(), shrinks, omits_programs: false, early: RefCell::default() })
+        Ok(Bundles {
+            directory: directory.to_owned(),
+            shrinks,
+            omits_programs: false,
+            early: RefCell::default(),
+            git_errors: RefCell::default(),
+        })
     }
 
     /// The same bundles, but only for native systems.
@@ -182,9 +190,19 @@ impl Bundles {
             failure.minimal = None;
         } else {
             failure.bundle = Some(destination.display().to_string());
+            self.report_git_errors(&destination, batch);
         }
         let note = written.with_context(|| format!("cannot write the bundle `{}`", destination.display()))?;
         Ok(note.map(|note| format!("{}: {note}", destination.display())))
+    }
+
+    /// Tells the user why a bundle lacks files that may be public, once for each reason.
+    fn report_git_errors(&self, bundle: &Path, batch: &Batch) {
+        for error in Inputs::read(bundle).unwrap_or_default().git_errors {
+            if self.git_errors.borrow_mut().insert(error.clone()) {
+                batch.observer.say(&format!("note: bundles leave out even committed files, because {error}\n"));
+            }
+        }
     }
 
     /// Writes a preliminary bundle while the sweep is still running, at most once for each failure. The first version
@@ -353,7 +371,9 @@ fn store_inputs(inputs: Option<Inputs>, minimal: Option<&SavedRun>, bundle: &Pat
     if let Some(of_minimal) = minimal.and_then(|run| run.inputs.as_ref()) {
         inputs.files.include(&of_minimal.files);
     }
-    inputs.omitted = private::find(&inputs);
+    let private = private::find(&inputs);
+    inputs.omitted = private.files;
+    inputs.git_errors = private.git_errors;
     inputs.make_portable();
     inputs.copy_to(bundle, &bundles_in(parent))?;
     inputs.write(bundle)

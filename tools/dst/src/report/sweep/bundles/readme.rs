@@ -20,12 +20,16 @@ pub(super) fn render(failure: &Failure, destination: &Path, directory: &Path, no
         text += &format!("{note}\n\n");
     }
     text += &table_of_files(failure, directory);
-    if let Ok(Inputs { omitted, places, .. }) = Inputs::read(directory)
+    if let Ok(Inputs { omitted, places, git_errors, .. }) = Inputs::read(directory)
         && !omitted.is_empty()
     {
         text += "\nThese private files are left out, and a replay needs its own copies:\n\n";
         for path in &omitted {
             text += &format!("- {}\n", code(&path.strip_prefix(&places.project).unwrap_or(path).to_string_lossy()));
+        }
+        for error in &git_errors {
+            text += "\nSome of them may be committed files, but Git could not tell:\n\n";
+            text += &block("text", error);
         }
     }
     text + "\nThe check reported:\n\n" + &block("text", explanation)
