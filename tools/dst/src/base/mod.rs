@@ -1,5 +1,5 @@
 //! What all layers share: exit codes and errors, files and their formats, signals, child processes, the identity of the
-//! build, the receiver of progress messages, sets of seeds, and small pieces of text.
+//! build, the receiver of progress messages, sets of seeds, suggested commands, and small pieces of text.
 
 pub(crate) mod build;
 pub(crate) mod command_line;
