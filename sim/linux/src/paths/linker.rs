@@ -23,18 +23,32 @@ pub(super) const PRELOADED: &str = "/seedbed/preload.so";
 
 const PRELOAD_LIST: &str = "/etc/ld.so.preload";
 
+/// Where the linker finds [`assertions::LIBRARY`] for `-lvoidstar`. It must not learn the library's own path, since
+/// `dlopen` returns what is already loaded under a path without asking the kernel.
+const VOIDSTAR_IN_LIB: &str = "/lib/libvoidstar.so";
+
 /// Resolves a path in a system call of the dynamic linker.
 pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
-    let has_root_directory = thread.process.program().root_directory.is_some();
     match path {
         PRELOAD_LIST => preload_list(thread),
         PRELOADED => {
             let file = files::preloaded_library().ok_or(ENOENT)?;
             library(path, file)
         }
-        // With the host's copy of this library, no assertion would reach the simulator.
-        assertions::LIBRARY => Err(ENOENT),
-        _ if has_root_directory => super::resolve_on_node(thread, at, path, follow),
+        // A program that is linked with the hidden library needs it, even where `/lib` is no link to `/usr/lib`.
+        VOIDSTAR_IN_LIB => match resolve_library(thread, at, assertions::LIBRARY, follow) {
+            Ok(Resolved::Disk(dentry)) if dentry.found().is_err() => resolve_library(thread, at, path, follow),
+            Err(_) => resolve_library(thread, at, path, follow),
+            found => found,
+        },
+        _ => resolve_library(thread, at, path, follow),
+    }
+}
+
+/// Resolves any path that the simulator does not provide itself.
+fn resolve_library(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
+    match path {
+        _ if thread.process.program().root_directory.is_some() => super::resolve_on_node(thread, at, path, follow),
         // The linker reads this link itself, and does not follow it.
         OWN_EXECUTABLE if follow != Follow::Always => Ok(link_to_executable(thread)),
         _ => resolve_on_node_or_host(thread, at, path, follow),

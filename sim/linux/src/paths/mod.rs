@@ -60,6 +60,7 @@ use crate::fd::tmpfs::Tmpfs;
 use crate::fd::{Object, OpenFile};
 use crate::host::declined;
 use crate::host::files::to_path;
+use crate::monitor::assertions;
 use crate::process::{ExecFile, Thread};
 
 /// The most symbolic links that Linux follows in one path: see path_resolution(7).
@@ -168,6 +169,10 @@ fn may_create(follow: Follow) -> bool {
 
 /// Resolves a path. A relative one begins at the descriptor `at`.
 pub(crate) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Resolved> {
+    // If the Antithesis SDK found this library, no assertion would reach the simulator.
+    if path == assertions::LIBRARY && !may_create(follow) {
+        return Err(ENOENT);
+    }
     if thread.is_in_linker() {
         return linker::resolve(thread, at, path, follow);
     }

@@ -102,6 +102,37 @@ fn the_dynamic_linker_resolves_the_links_of_a_mount_on_the_node() {
 }
 
 #[test]
+fn the_library_of_antithesis_is_hidden_but_a_program_that_is_linked_with_it_loads() {
+    let host = tempfile::tempdir().unwrap();
+    let root = host.path();
+    install_commands(root);
+    create_files(root, &[("usr/lib/other", "")]);
+    let library = compile(&root.join("usr/lib/libvoidstar.so"), "int answer() { return 7; }", &["-shared", "-fPIC"]);
+    let source = r#"
+        #include <dlfcn.h>
+        #include <stdio.h>
+        #include <sys/stat.h>
+        int answer();
+        int main() {
+            const char *path = "/usr/lib/libvoidstar.so";
+            struct stat status;
+            printf("stat %d, dlopen %d, answer %d\n", stat(path, &status), dlopen(path, RTLD_NOW) != 0, answer());
+        }"#;
+    let directory = format!("-L{}/usr/lib", root.display());
+    let executable = compile(&root.join("usr/bin/linked"), source, &[&directory, "-lvoidstar", "-ldl"]);
+
+    // The library is in an image whose `/lib` is a directory, in a mount, and on the disk.
+    for program in [
+        shell_in(root, "linked"),
+        Program::new(&executable).mount(&library, "/usr/lib/libvoidstar.so"),
+        shell("cat /app/lib/libvoidstar.so >/usr/lib/libvoidstar.so && /app/bin/linked")
+            .mount(root.join("usr"), "/app"),
+    ] {
+        assert_eq!(lines(&program), ["stat -1, dlopen 0, answer 7"]);
+    }
+}
+
+#[test]
 fn no_link_of_a_root_directory_leads_to_the_host() {
     let host = tempfile::tempdir().unwrap();
     let root = host.path().join("root");
