@@ -3,6 +3,7 @@
 //!
 //! The format is version 1.1.0 of its protocol, as the crate `antithesis_sdk` has it from 0.2 to 0.4.
 
+use regex_lite::{Captures, Regex};
 use seedbed_core::api::event::observe_named;
 use seedbed_core::base::failure::{ProgramFailure, short};
 use seedbed_core::base::{Failure, FailureKind};
@@ -21,7 +22,8 @@ use crate::process::Thread;
 pub(crate) const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 pub(crate) const PATH: &str = "/dev/antithesis";
 
-/// The SDK writes no file if it can load this library.
+/// The SDK writes no file if it can load this library. In Go and C++, it ends the program if the library exists but
+/// does not load.
 pub(crate) const LIBRARY: &str = "/usr/lib/libvoidstar.so";
 
 #[derive(Deserialize)]
@@ -80,7 +82,9 @@ fn handle_line(thread: &Thread, line: &[u8]) -> serde_json::Result<()> {
     world::with(|world| world.kernel.hash(Tag::Output, u64::from(world.kernel.here().0), hash_bytes(line)));
     let console = &thread.process.tree.console;
     let tell_watcher = || console.tell_watcher(&String::from_utf8_lossy(line), OutputStream::Stderr);
-    for (name, value) in serde_json::from_slice::<Map<String, Value>>(line)? {
+    let object: Map<String, Value> =
+        serde_json::from_slice(line).or_else(|_| serde_json::from_str(&to_unicode(line)))?;
+    for (name, value) in object {
         match name.as_str() {
             "antithesis_assert" => handle_assertion(thread, serde_json::from_value(value)?),
             // The version of the SDK, and hints for Antithesis' guided search, are of no use here.
@@ -96,6 +100,16 @@ fn handle_line(thread: &Thread, line: &[u8]) -> serde_json::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Replaces what is not Unicode in a line of JSON by U+FFFD. The SDK for C++ copies the bytes of a string as they are,
+/// and that for Python escapes lone surrogates, as in `"caf\udce9"`.
+fn to_unicode(line: &[u8]) -> String {
+    // Pairs and all other escapes are matched too, so that no match begins inside one.
+    let escape =
+        Regex::new(r"(?i)\\ud[89ab]\w\w\\ud[c-f]\w\w|(\\ud[89a-f][0-9a-f]{2})|\\.").expect("the pattern is valid");
+    let replace = |found: &Captures<'_>| if found.get(1).is_some() { "\u{fffd}" } else { &found[0] }.to_owned();
+    escape.replace_all(&String::from_utf8_lossy(line), replace).into_owned()
 }
 
 fn handle_assertion(thread: &Thread, assertion: Assertion) {

@@ -261,8 +261,9 @@
 //! | `send_event` | the event `antithesis.event { name, with }`, and a line for the watcher |
 //!
 //! These events are available in every system that declares an executable. The field `with` holds the details as JSON.
-//! The SDK's guidance messages are ignored. If the host has `/usr/lib/libvoidstar.so`, it is hidden from programs,
-//! because the SDK would use that library instead of the file.
+//! The SDK's guidance messages are ignored. Text that is not Unicode is replaced by U+FFFD. Programs cannot open or
+//! `stat` the path `/usr/lib/libvoidstar.so`, because the SDK would use that library instead of the file. A program
+//! that is linked with the library still loads.
 //!
 //! # Limits
 //!

@@ -52,6 +52,29 @@ fn threads_may_write_their_lines_in_pieces_at_once() {
 }
 
 #[test]
+fn text_that_is_not_unicode_is_replaced() {
+    let failures_with = |text: &[u8], condition: bool| {
+        let start = format!(
+            r#"{{"antithesis_assert":{{"assert_type":"always","message":"m","hit":true,"must_hit":true,
+            "condition":{condition},"location":{{"file":"f","begin_line":1}},"details":{{"key":""#
+        );
+        let line = [start.replace('\n', "").as_bytes(), text, b"\"}}}\n"].concat();
+        failures_of(subject("assertions new").file("/etc/assertions", line), 1)
+    };
+    for (text, expected) in [
+        (&b"a\xff"[..], "a\u{fffd}"),
+        (br"a\udce9", "a\u{fffd}"),
+        (br"\uD83D\ud83d\ude00\\udce9\ud83d", "\u{fffd}\u{1f600}\\udce9\u{fffd}"),
+    ] {
+        assert_eq!(failures_with(text, true), []);
+        let failure = &failures_with(text, false)[0];
+        assert_eq!(failure.signature, "always:m");
+        assert_eq!(serde_json::json!(failure.mentions.subjects)[0]["value"], expected);
+    }
+    assert_eq!(failures_with(br"\udcxx", true)[0].signature, "program:subject:bad-assertion");
+}
+
+#[test]
 fn a_malformed_line_is_one_clear_failure() {
     for (line, why) in [
         ("hello", "expected value"),
