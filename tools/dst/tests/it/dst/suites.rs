@@ -49,8 +49,9 @@ fn after_setup(selection: &str, script: &str) -> String {
 #[test]
 fn the_name_and_the_assertion_are_found_in_the_report_of_each_runner() {
     // Each report has a peculiarity of its runner. Pytest lists a test again if its teardown fails.
-    let pytest = "<testcase classname='m' name='t'><failure message='assert 1 &lt; 0'>def t():</failure></testcase>\
-                  <testcase classname='m' name='t'><error message='teardown'/></testcase>";
+    let pytest = "<testsuite name='pytest'>\
+                  <testcase classname='m' name='t'><failure message='assert 1 &lt; 0'>def t():</failure></testcase>\
+                  <testcase classname='m' name='t'><error message='teardown'/></testcase></testsuite>";
     let skipped = "<testcase classname='' name='t'><skipped/><error message='teardown'/></testcase>";
 
     // Jest repeats the name as the class, and two tests may have the same name.
@@ -103,6 +104,44 @@ fn a_test_that_has_passed_in_the_setup_must_not_disappear() {
     let both = report(&format!("{PASS}<testcase name='b'/>"));
     let scenario = changing_suite(&both, &report(PASS));
     assert_has(&failure(&(scenario + FAULT)), &["program:test:b: ", "skipped or is missing"]);
+}
+
+#[test]
+fn a_test_whose_class_says_nothing_is_named_by_its_suites() {
+    let within = |suite: &str, inner: &str| format!("<testsuite name='{suite}'>{inner}</testsuite>");
+    let of_node = |test: &str| test.replace("name=", "classname='test' name=");
+    let tests = |last: &str| within("orders", &of_node(PASS)) + &within("users", &within("new", &of_node(last)));
+    let scenario = changing_suite(&report(&tests(PASS)), &report(&tests("<testcase name='a'><skipped/></testcase>")));
+    assert_has(&failure(&(scenario + FAULT)), &["program:test:users.new.a: ", "skipped or is missing"]);
+
+    let scenario = changing_suite(&report(&tests(PASS)), &report(&tests(FAIL)));
+    assert_has(&failure(&format!("{scenario}tests.tolerant = '^users'\n{FAULT}")), &["program:test:users.new.a: "]);
+
+    for (elements, name) in [
+        (within("cart", FAIL), "cart.a"),
+        (within("Mocha Tests", FAIL), "a"),
+        (within("pytest", &of_node(FAIL)), "test.a"),
+    ] {
+        assert_has(&failure(&suite(&report(&elements))), &[&format!("program:test:{name}:without-faults")]);
+    }
+}
+
+#[test]
+fn tests_with_the_same_name_are_counted() {
+    let twice = PASS.repeat(2);
+    let scenario = |in_setup: &str, later: &str| changing_suite(&report(in_setup), &report(later));
+    assert_has(&failure(&(scenario(&twice, PASS) + FAULT)), &["program:test:a: ", "skipped or is missing"]);
+
+    // A name may have a random part, and pytest repeats a test that it has run again.
+    let both = format!("{PASS}<testcase name='b'/>");
+    let rerun = format!("<testsuite name='pytest'>{twice}</testsuite>");
+    for (in_setup, later) in [(&twice, twice.as_str()), (&twice, &both), (&both, &twice), (&rerun, PASS)] {
+        dst_on(&(scenario(in_setup, later) + FAULT), "replay FILE 1").expect(Exit::Passed);
+    }
+
+    // The rerun of a failed test does not make up for another test.
+    let tolerant = scenario(&both, &format!("{FAIL}{PASS}")) + "tests.tolerant = '^b$'\n" + FAULT;
+    assert_has(&failure(&tolerant), &["program:test:b: "]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Reads JUnit reports, as pytest, jest-junit, Node.js and gotestsum write them.
 //!
 //! The format has no specification. The writers nest their suites differently, repeat names, and miscount, so only the
-//! elements `testcase` and their results are read.
+//! elements `testcase`, their results and the names of their suites are read.
 
 use std::error::Error;
 
@@ -12,34 +12,49 @@ use quick_xml::{Reader, XmlVersion};
 /// How many lines of a failure are kept.
 const MESSAGE_LINES: usize = 12;
 
+/// The class that Node.js gives to every test.
+const CLASS_OF_NODE: &str = "test";
+
+/// The names of the single suite in which pytest and Mocha put all tests.
+const SUITE_OF_PYTEST: &str = "pytest";
+const SUITE_OF_MOCHA: &str = "Mocha Tests";
+
 /// A test that has run.
 #[derive(Clone)]
 pub(super) struct Test {
-    /// Its class and its name, joined by a dot.
+    /// Its class, or else its suites, and its own name, joined by dots. Several tests may have the same.
     pub name: String,
     /// The message of its first failure or error.
     pub failure: Option<String>,
 }
 
-/// Returns the tests of a report that were not skipped, in order, and each name once.
+/// Returns the tests of a report that were not skipped, in order.
 pub(super) fn parse(report: &str) -> Result<Vec<Test>, Box<dyn Error>> {
     let mut reader = Reader::from_str(report);
     reader.config_mut().expand_empty_elements = true;
     let mut tests = Vec::<Test>::new();
-    let mut depth = 0_usize;
+    // The open elements, each with its name if it is a suite, and otherwise with an empty one.
+    let mut enclosing = Vec::<String>::new();
     loop {
         match reader.read_event()? {
             Event::Start(element) if element.name().as_ref() == b"testcase" => {
-                let Some(test) = read_test(&mut reader, &element)? else { continue };
-                add_or_merge(&mut tests, test);
+                let Some(test) = read_test(&mut reader, &element, &enclosing)? else { continue };
+                if enclosing.last().is_some_and(|suite| suite == SUITE_OF_PYTEST) {
+                    add_or_merge(&mut tests, test);
+                } else {
+                    tests.push(test);
+                }
             }
             Event::Start(element) if is_failure(&element) => {
                 let message = read_message(&mut reader, &element)?;
                 return Err(format!("it has a failure outside any test: {message}").into());
             }
-            Event::Start(_) => depth += 1,
-            Event::End(_) => depth -= 1,
-            Event::Eof if depth > 0 => return Err("it is cut off".into()),
+            Event::Start(element) if element.name().as_ref() == b"testsuite" => {
+                enclosing.push(attribute(&element, "name")?);
+            }
+            Event::Start(_) => enclosing.push(String::new()),
+            Event::End(_) => _ = enclosing.pop(),
+            Event::Eof if !enclosing.is_empty() => return Err("it is cut off".into()),
             Event::Eof => break,
             _ => {}
         }
@@ -49,7 +64,8 @@ pub(super) fn parse(report: &str) -> Result<Vec<Test>, Box<dyn Error>> {
     Ok(tests)
 }
 
-/// Adds a test. If its name has occurred before, the two count as one test, which keeps its first failure.
+/// Adds a test of pytest, whose names are unique. It lists a test again after a failed teardown or a rerun, and the
+/// test then keeps its first failure.
 fn add_or_merge(tests: &mut Vec<Test>, test: Test) {
     match tests.iter_mut().find(|earlier| earlier.name == test.name) {
         Some(earlier) if earlier.failure.is_none() => earlier.failure = test.failure,
@@ -67,13 +83,17 @@ fn remove_failed_parents(tests: &mut Vec<Test>) {
 }
 
 /// Reads the rest of a `testcase`. Returns `None` if the test was skipped.
-fn read_test(reader: &mut Reader<&[u8]>, testcase: &BytesStart<'_>) -> Result<Option<Test>, Box<dyn Error>> {
+fn read_test(
+    reader: &mut Reader<&[u8]>,
+    testcase: &BytesStart<'_>,
+    suites: &[String],
+) -> Result<Option<Test>, Box<dyn Error>> {
     let class = attribute(testcase, "classname")?;
     let name = attribute(testcase, "name")?;
     if name.is_empty() {
         return Err("it has a test without a name, which is what pytest leaves when it is interrupted".into());
     }
-    let name = if class.is_empty() || class == name { name } else { format!("{class}.{name}") };
+    let name = full_name(suites, &class, name);
 
     let mut failure = None;
     let mut is_skipped = false;
@@ -98,6 +118,17 @@ fn read_test(reader: &mut Reader<&[u8]>, testcase: &BytesStart<'_>) -> Result<Op
     // A failure counts even in a skipped test, unless it was expected.
     let is_ignored = if failure.is_some() { may_fail } else { is_skipped };
     if is_ignored { Ok(None) } else { Ok(Some(Test { name, failure })) }
+}
+
+/// Puts the class before the name of a test, or its suites if the class says nothing.
+fn full_name(suites: &[String], class: &str, name: String) -> String {
+    let mut suites = Vec::from_iter(suites.iter().map(String::as_str));
+    suites.retain(|suite| !["", SUITE_OF_PYTEST, SUITE_OF_MOCHA].contains(suite));
+    match class {
+        "" | CLASS_OF_NODE if !suites.is_empty() => format!("{}.{name}", suites.join(".")),
+        _ if class.is_empty() || class == name => name,
+        _ => format!("{class}.{name}"),
+    }
 }
 
 fn is_failure(element: &BytesStart<'_>) -> bool {

@@ -136,12 +136,7 @@ impl Usual {
             Err(Incomplete { kind, why }) => return vec![Failed::new(Part::Suite { kind }, why)],
         };
         let mut failed = failed_among(&tests);
-        // Missing names alone prove nothing, since a name may contain a random parameter.
-        if tests.len() >= self.tests.len() {
-            return failed;
-        }
-
-        let mut missing = Vec::from_iter(self.tests.iter().filter(|name| tests.iter().all(|test| test.name != **name)));
+        let mut missing = self.missing_from(&tests);
         let mut message = "it passes without faults, but was skipped or is missing".to_owned();
         // A runner may stop at its first failure. That failure may be excused, and must not hide a tolerant test then.
         if let Some(first) = failed.first() {
@@ -150,6 +145,24 @@ impl Usual {
         }
         failed.extend(missing.into_iter().map(|name| Failed::new(Part::Test(name.clone()), message.clone())));
         failed
+    }
+
+    /// The usual tests that an execution lacks. Each of several tests with one name needs a result of its own.
+    fn missing_from(&self, tests: &[Test]) -> Vec<&String> {
+        let mut others = Vec::from_iter(tests.iter().map(|test| &test.name));
+        let mut missing = Vec::new();
+        for name in &self.tests {
+            match others.iter().position(|other| *other == name) {
+                Some(index) => _ = others.remove(index),
+                None => missing.push(name),
+            }
+        }
+
+        // A name may contain a random parameter, so another test can stand in for a missing one. A further result of a
+        // failed test cannot, since it comes from a rerun.
+        let has_failed = |name: &String| tests.iter().any(|test| test.name == *name && test.failure.is_some());
+        others.retain(|name| !(self.tests.contains(name) && has_failed(name)));
+        if others.len() >= missing.len() { Vec::new() } else { missing }
     }
 
     /// Whether some request with the same name gets the same status without faults.
