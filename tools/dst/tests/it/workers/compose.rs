@@ -261,7 +261,7 @@ services:
     deploy: { replicas: 2 }
     links: ["db:sql"]
     depends_on: { migrate: { condition: service_completed_successfully } }
-  tests: { image: ./layout, profiles: [test], working_dir: /app, command: pytest --junitxml out.xml }
+  tests: { image: ./layout, profiles: [test], working_dir: /app, command: tox -- --junitxml out.xml }
   debug: { image: other, profiles: [debug], privileged: true }
 volumes: { data: {} }
 "#;
@@ -302,7 +302,7 @@ fn each_service_becomes_a_role() {
         image = "./layout"
         aliases = ["tests"]
         working_dir = "/app"
-        args = ["pytest", "--junitxml", "out.xml"]
+        args = ["tox", "--", "--junitxml", "out.xml"]
         tests.report = "/app/out.xml"
     };
 
@@ -348,7 +348,9 @@ fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
     project.dst("new scenario c.json make --service api -- make test").expect(Exit::Passed);
     assert_has(&project.read("scenarios/programs/make.toml"), &["tests = {}"]);
 
-    project.dst("new scenario c.json app --exec api -- python -m pytest tests").expect(Exit::Passed);
+    project
+        .dst("new scenario c.json app --exec api -- python -m pytest -n 4 --junitxml r.xml tests")
+        .expect(Exit::Passed);
     let text = project.read(SCENARIO);
     let scenario: Table = text.parse().unwrap();
     let roles = scenario["system"]["roles"].as_table().unwrap();

@@ -9,7 +9,7 @@ use clap::Args;
 use regex_lite::Regex;
 use seedbed::scenario::suggest;
 
-use super::junit::{add_runner_options, report_path};
+use super::junit::{has_runner, request_report};
 use super::project::{Project, Service};
 use super::written::{Written, literal};
 use crate::base::exit::BadInput;
@@ -99,16 +99,14 @@ impl Suite {
 
     /// Makes a suite from a service, whose command writes a JUnit report if its runner is a known one.
     fn new(name: &str, mut service: Service, origin: Origin) -> Suite {
-        if report_path(&service).is_none() {
-            add_runner_options(&mut service);
-        }
-        Suite { name: name.to_owned(), report: report_path(&service), service, origin }
+        let report = request_report(&mut service);
+        Suite { name: name.to_owned(), report, service, origin }
     }
 }
 
 /// Whether the command of a service is recognized as a test suite.
 pub(super) fn runs_tests(service: &Service) -> bool {
-    report_path(service).is_some() || add_runner_options(&mut service.clone()) || has_test_command(service)
+    has_runner(service) || has_test_command(service)
 }
 
 /// Whether a command ends like `npm test`, `npm run test:e2e` or `manage.py test`.
