@@ -48,6 +48,12 @@ impl Confirmed {
         }
         is_needed
     }
+
+    /// Takes back the claim of a job whose repetition was another run, since that vouches for no later one.
+    pub(super) fn withdraw(&self, job: Job) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.values_mut().for_each(|repeated| repeated.retain(|run| run.job != job.index));
+    }
 }
 
 #[cfg(test)]
@@ -80,6 +86,19 @@ mod tests {
         assert_eq!(repeated(&runs, fail), [0, 1, 2, 3, 4, 6]);
         runs.rotate_right(4);
         assert_eq!(repeated(&runs, fail), [5, 6, 7, 8, 0, 1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn runs_that_do_not_repeat_spare_no_later_one() {
+        let plan = Plan::of(20);
+        let mut schedule = Schedule::new(&plan);
+        let confirmed = Confirmed::default();
+        let mut report = Report::new("a.toml", "kv", 1);
+        report.failure = Some(Failure::new(FailureKind::Runaway, 0, ""));
+        while let Some(job) = schedule.next() {
+            assert!(confirmed.claim(job, &report));
+            confirmed.withdraw(job);
+        }
     }
 
     #[test]

@@ -109,6 +109,9 @@ impl<'a> SamplingLane<'a> {
             RunResult::Ended(report) if death::is_cut_short(&report) => done.result,
             again => self.second.compare(self.lane.idle_runner(), done.job.run, done.result, again)?,
         };
+        if let (RunResult::Differs { .. }, Some(confirmed)) = (&result, &self.sample.confirmed) {
+            confirmed.withdraw(done.job);
+        }
         Some(Done { job: done.job, result, took: done.took + took })
     }
 }
