@@ -1,7 +1,9 @@
 //! Faults as text, for traces and reports.
 
 use super::{DirectoryWipe, Fault, InFlight, Leftover, Nemesis};
-use crate::base::{Latency, NodeId, Time};
+use crate::base::{Latency, NodeId, Offset, Time};
+use crate::devices::disk::DiskPatch;
+use crate::devices::net::LinkPatch;
 use crate::trace::{self, FaultClass};
 use crate::world::{FaultedMessage, World};
 
@@ -9,10 +11,54 @@ use crate::world::{FaultedMessage, World};
 /// `partition {server-0 | server-1 server-2}`, `delay Vote server-0 -> server-1`.
 #[doc(hidden)]
 pub fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
-    describe_with(world, fault, world.faulted_message(None).as_ref())
+    describe_with(world, fault, world.faulted_message(None).as_ref(), Digits::All)
 }
 
-fn describe_with(world: &World, fault: &Fault<Vec<NodeId>>, message: Option<&FaultedMessage>) -> String {
+/// How many digits a description gives a duration. A drawn one has more than a reader needs.
+#[derive(Clone, Copy)]
+enum Digits {
+    All,
+    Three,
+}
+
+impl Digits {
+    fn of_time(self, time: Time) -> String {
+        match self {
+            Digits::All => time.to_string(),
+            Digits::Three if time == time.approximate() => time.to_string(),
+            Digits::Three => time.rounded(),
+        }
+    }
+
+    fn of_offset(self, offset: Offset) -> String {
+        let sign = if offset.nanos() < 0 { "-" } else { "+" };
+        format!("{sign}{}", self.of_time(Time::from_nanos(offset.nanos().unsigned_abs())))
+    }
+
+    fn of_link(self, mut set: LinkPatch) -> LinkPatch {
+        if matches!(self, Digits::Three) {
+            set.latency = set.latency.map(Latency::approximate);
+            set.reorder_by = set.reorder_by.map(Time::approximate);
+        }
+        set
+    }
+
+    fn of_disk(self, mut set: DiskPatch) -> DiskPatch {
+        if matches!(self, Digits::Three) {
+            for latency in [&mut set.read, &mut set.write, &mut set.sync] {
+                *latency = latency.map(Latency::approximate);
+            }
+        }
+        set
+    }
+}
+
+fn describe_with(
+    world: &World,
+    fault: &Fault<Vec<NodeId>>,
+    message: Option<&FaultedMessage>,
+    digits: Digits,
+) -> String {
     if let (Fault::Message(fault), Some(FaultedMessage { from, to, name, .. })) = (fault, message) {
         return format!("{fault} {name} {} -> {}", world.name_of(*from), world.name_of(*to));
     }
@@ -22,7 +68,7 @@ fn describe_with(world: &World, fault: &Fault<Vec<NodeId>>, message: Option<&Fau
     if let (Fault::Cancel(_), Some((node, place))) = (fault, &world.faults.cancellable) {
         return format!("cancel the future of {place} on {}", world.name_of(*node));
     }
-    fault.describe(|nodes| {
+    fault.describe_to(digits, |nodes| {
         nodes
             .iter()
             .map(|node| world.nodes.get(node.index()).map_or("?", |node| &*node.name))
@@ -53,31 +99,19 @@ pub(super) fn traced(world: &World, id: u32, fault: &Fault<Vec<NodeId>>) -> Box<
         targets,
         is_instant: fault.is_momentary(),
         message: message.as_ref().and_then(|message| message.number),
-        description: describe_with(world, fault, message.as_ref()),
-        brief: describe_with(world, &with_rounded_times(fault.clone()), message.as_ref()),
+        description: describe_with(world, fault, message.as_ref(), Digits::All),
+        brief: describe_with(world, fault, message.as_ref(), Digits::Three),
     })
-}
-
-/// A drawn duration has more digits than a reader needs.
-fn with_rounded_times(mut fault: Fault<Vec<NodeId>>) -> Fault<Vec<NodeId>> {
-    let round = |latency: &mut Option<Latency>| *latency = latency.map(Latency::approximate);
-    match &mut fault {
-        Fault::Clock { offset, .. } => *offset = offset.approximate(),
-        Fault::SlowCpu { poll, .. } => *poll = poll.approximate(),
-        Fault::Link { set, .. } => {
-            round(&mut set.latency);
-            set.reorder_by = set.reorder_by.map(Time::approximate);
-        }
-        Fault::Disk { set, .. } => [&mut set.read, &mut set.write, &mut set.sync].into_iter().for_each(round),
-        _ => {}
-    }
-    fault
 }
 
 impl<N> Fault<N> {
     /// Describes the fault; `list` formats its targets.
     #[doc(hidden)]
     pub fn describe(&self, list: impl Fn(&N) -> String) -> String {
+        self.describe_to(Digits::All, list)
+    }
+
+    fn describe_to(&self, digits: Digits, list: impl Fn(&N) -> String) -> String {
         let name = self.name();
         match self {
             Fault::Crash(nodes)
@@ -113,11 +147,12 @@ impl<N> Fault<N> {
             }
             Fault::Clog { from, to } => format!("{name} {} -> {}", list(from), list(to)),
             Fault::Link { from, to, set } => {
-                let set = toml::Value::try_from(set).map(|value| value.to_string()).unwrap_or_default();
+                let set =
+                    toml::Value::try_from(digits.of_link(*set)).map(|value| value.to_string()).unwrap_or_default();
                 format!("{name} {} -> {} {set}", list(from), list(to))
             }
             Fault::Clock { nodes, offset, drift_ppm } => {
-                let offset = if offset.is_zero() { String::new() } else { format!(" {offset}") };
+                let offset = if offset.is_zero() { String::new() } else { format!(" {}", digits.of_offset(*offset)) };
                 let drift = if *drift_ppm == 0 { String::new() } else { format!(" {drift_ppm:+} ppm") };
                 format!("{name} {}{offset}{drift}", list(nodes))
             }
@@ -132,9 +167,10 @@ impl<N> Fault<N> {
             Fault::Dns { nodes, answer } => format!("{name} {} on {}", answer.name(), list(nodes)),
             Fault::Errno(which) | Fault::Failpoints(which) => format!("{name} {which}"),
             Fault::Load(factor) => format!("{name} {factor}x"),
-            Fault::SlowCpu { nodes, poll } => format!("{name} {} {poll} a poll", list(nodes)),
+            Fault::SlowCpu { nodes, poll } => format!("{name} {} {} a poll", list(nodes), digits.of_time(*poll)),
             Fault::Disk { nodes, files, set } => {
-                let set = toml::Value::try_from(set).map(|value| value.to_string()).unwrap_or_default();
+                let set =
+                    toml::Value::try_from(digits.of_disk(**set)).map(|value| value.to_string()).unwrap_or_default();
                 let files = files.as_ref().map(|files| format!(" on {files}")).unwrap_or_default();
                 format!("{name} {} {set}{files}", list(nodes))
             }

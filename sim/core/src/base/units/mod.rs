@@ -198,12 +198,6 @@ fn not_a_duration<E: Error>(found: &str) -> E {
 pub struct Offset(i64);
 
 impl Offset {
-    /// As [`Time::approximate`].
-    pub(crate) fn approximate(self) -> Offset {
-        let nanos = Time(self.0.unsigned_abs()).approximate().0;
-        i64::try_from(nanos).map_or(self, |nanos| Offset(self.0.signum() * nanos))
-    }
-
     /// Returns the offset in nanoseconds. A positive offset is ahead of true time.
     pub fn nanos(self) -> i64 {
         self.0
