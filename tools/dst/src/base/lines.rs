@@ -3,7 +3,6 @@
 use std::fmt::{self, Display};
 use std::ops::{Add, AddAssign, Range};
 
-use owo_colors::Style;
 use serde::{Serialize, Serializer};
 
 use super::command_line::CommandLine;
@@ -22,12 +21,6 @@ impl Lines {
     pub(crate) fn command(command: impl Display) -> Lines {
         let text = command.to_string();
         Lines { commands: Vec::from_iter(Some(0..text.len())), text }
-    }
-
-    /// Gives a text the colour that makes commands stand out in a report.
-    pub(crate) fn highlighted(text: impl Into<Lines>) -> Lines {
-        let style = Style::new().cyan();
-        Lines::from(style.prefix_formatter().to_string()) + text + style.suffix_formatter().to_string()
     }
 
     /// Joins those sections that are not empty, with a blank line between them.

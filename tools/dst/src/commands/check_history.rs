@@ -128,7 +128,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
         object["type"] = "history".into();
         console.json(&object)?;
     } else {
-        console.print(&format!("{judgement}\n"))?;
+        console.print(format!("{judgement}\n"))?;
     }
     if let Some(file) = &output
         && judgement.verdict == Validity::Fail
@@ -136,7 +136,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
         let place = |at| history.place(at);
         let page = page::of_history(&name, &judgement.to_string(), judgement.details.as_deref(), &place);
         file.write(page)?;
-        console.say(&format!("page: {}\n", text::quoted(&file.path().display().to_string())));
+        console.say(format!("page: {}\n", text::quoted(&file.path().display().to_string())));
     } else if output.is_some() {
         console.say("no page was written, because the history has no violation to show\n");
     }

@@ -83,7 +83,7 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
     let [pcap_file, perfetto_file, history_file] = &files;
     let write = |file: &Destination, what: &str, fill: &dyn Fn(&mut dyn Write) -> io::Result<()>| -> Result<()> {
         file.stream(fill)?;
-        console.print(&format!("{what}: {}\n", text::quoted(&file.path().display().to_string())))
+        console.print(format!("{what}: {}\n", text::quoted(&file.path().display().to_string())))
     };
 
     if history::is_history(&args.run.scenario) {

@@ -22,6 +22,11 @@ pub(super) fn print(help: &clap::Error, console: &Console) -> Result<()> {
                 let (command, rest) = example.split_at(example.find("  ").unwrap_or(example.trim_end().len()));
                 lines += Lines::from("  ") + Lines::command(command.replace(ALIAS, DST.as_str())) + rest;
             }
+            None if line.contains("Usage:") => {
+                let (title, usage) = line.split_once(' ').unwrap_or_default();
+                lines +=
+                    Lines::from(title) + " " + Lines::command(usage.trim_end().replace(ALIAS, DST.as_str())) + "\n";
+            }
             None => lines += line.replace(ALIAS, DST.as_str()),
         }
     }

@@ -218,7 +218,7 @@ fn report_changes(console: &Console) {
     let changes = pinned::changes();
     if !changes.is_empty() {
         console.say("files have changed meanwhile; all runs used them as they were first found:\n");
-        console.say(&changes::list(&changes));
+        console.say(changes::list(&changes));
     }
 }
 

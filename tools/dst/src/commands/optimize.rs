@@ -59,7 +59,7 @@ pub(crate) fn run(args: &OptimizeArgs, registry: &Registry<'_>, console: &Consol
     let build = GuidedBuild::new(selection).map_err(failed)?;
     console.say("step 1 of 3: building with counters\n");
     let counting = build.counting().map_err(failed)?;
-    console.say(&format!("step 2 of 3: training on {}\n", text::count(paths.len() as u64, "scenario")));
+    console.say(format!("step 2 of 3: training on {}\n", text::count(paths.len() as u64, "scenario")));
     train(counting, &args.scenarios)?;
     console.say("step 3 of 3: building with the profile\n");
     let path = build.guided().map_err(failed)?;

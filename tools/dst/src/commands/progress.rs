@@ -40,7 +40,7 @@ impl<'a> Indicator<'a> {
         } else if self.last_line.elapsed() >= self.interval {
             self.interval = (self.interval * 2).min(self.max_interval);
             self.last_line = Instant::now();
-            self.console.say(&format!("{line}\n"));
+            self.console.say(format!("{line}\n"));
         }
     }
 }

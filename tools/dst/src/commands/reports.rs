@@ -94,10 +94,10 @@ pub(super) fn finish(
     if let Some(file) = lcov
         && !has_line_tables
     {
-        console.say(&format!("`{}` has no records, because no executable has line tables\n", file.display()));
+        console.say(format!("`{}` has no records, because no executable has line tables\n", file.display()));
     }
     if let Some(context) = &summary.trends {
-        console.say(&trends::screen::warnings(&context.warnings));
+        console.say(trends::screen::warnings(&context.warnings));
     }
     for error in &summary.errors {
         error::print(&anyhow::Error::msg(error.clone()), console);

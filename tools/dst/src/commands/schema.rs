@@ -56,7 +56,7 @@ pub(crate) fn refresh(registry: &Registry<'_>, console: &Console) {
 
     // The command itself does not need the file, so it also works in a read-only project.
     if let Err(error) = text(registry).and_then(|text| write(Path::new(FILE), &text)) {
-        console.say(&format!("note: cannot write `{FILE}` for editors: {error:#}\n"));
+        console.say(format!("note: cannot write `{FILE}` for editors: {error:#}\n"));
     }
 }
 

@@ -64,7 +64,7 @@ Examples:
   cargo dst shrink scenarios/kv/crash.toml 50 --planted rsm.reply-recomputed -o small.toml
   cargo dst replay small.toml
 
-These examples use the example system kv, which needs a clone of Seedbed. To shrink your own failure, take the replay \
+These examples use a scenario of the example system kv from a clone. To shrink your own failure, take the replay \
 command that the sweep printed, and replace `replay` with `shrink`.
 
 The same command produces the same file on every host, unless --for or Ctrl-C stops the search early. The file then \

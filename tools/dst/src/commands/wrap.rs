@@ -102,7 +102,8 @@ mod tests {
     #[test]
     fn only_prose_is_wrapped() {
         let command = CommandLine::new("replay", "a `long`  name; of a scenario.toml").word(17);
-        let lines = Lines::from("see `dst list` or dst list, and ") + Lines::highlighted(&command) + " as well ` too";
+        let lines =
+            Lines::from("see `dst list` or dst list, and ") + "\x1b[36m" + &command + "\x1b[0m" + " as well ` too";
         let expected = format!("see\n`dst list`\nor dst\nlist, and\n{command}\nas well `\ntoo");
         assert_eq!(strip_str(&wrap(&lines, 10)).to_string().replace("\n  ", "\n"), expected);
     }

@@ -32,3 +32,13 @@ pub(crate) mod test;
 pub(crate) mod trends;
 pub(crate) mod unmatched;
 mod windows;
+
+use owo_colors::Style;
+
+use crate::base::lines::Lines;
+
+/// Gives a command the colour that makes it stand out on the screen.
+fn highlighted(command: impl Into<Lines>) -> Lines {
+    let style = Style::new().cyan();
+    Lines::from(style.prefix_formatter().to_string()) + command + style.suffix_formatter().to_string()
+}

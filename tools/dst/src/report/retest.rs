@@ -15,6 +15,7 @@ use crate::base::exit::Exit;
 use crate::base::lines::Lines;
 use crate::base::text::{self, WIDTH, count};
 use crate::report::checked;
+use crate::report::highlighted;
 use crate::sweep::retest::budget::{self, Lack, Rest};
 use crate::sweep::retest::sample::{OtherScenario, Sampled};
 use crate::sweep::summary::Summary;
@@ -276,7 +277,7 @@ impl Failed {
         for (prefix, line) in prefixes.into_iter().zip(lines) {
             text += &format!("{prefix}{}\n", text::one_line(WIDTH - prefix.len(), line));
         }
-        Lines::from(text) + "  " + Lines::highlighted(&self.replay) + "\n"
+        Lines::from(text) + "  " + highlighted(&self.replay) + "\n"
     }
 
     fn conclusion(&self, how: &str) -> String {

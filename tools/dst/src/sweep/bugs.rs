@@ -532,7 +532,8 @@ mod tests {
         for seed in [2, 0, 1] {
             let best = json!({
                 "scenario": 0, "seed": seed, "events": 0, "digest": "", "kind": HANG, "signature": "", "at_ns": 0,
-                "explanation": "", "replay": "", "record": { "seed": 0 },
+                "explanation": "", "record": { "seed": 0 },
+                "replay": { "variables": [], "subcommand": "replay", "words": [] },
             });
             let bug =
                 json!({ "count": 1, "faults": {}, "scenarios": { "0": 1 }, "best": best, "examples": [[seed, 0]] });

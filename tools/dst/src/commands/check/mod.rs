@@ -83,7 +83,7 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
                 console.json(&line)?;
             }
         } else if !findings.diagnostics().is_empty() {
-            console.print(&format!("{}\n\n", findings.render_within(true, console.columns())))?;
+            console.print(format!("{}\n\n", findings.render_within(true, console.columns())))?;
         }
     }
 
@@ -94,7 +94,7 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
         line["exit_code"] = json!(exit as u8);
         console.json(&line)?;
     } else {
-        console.print(&format!("{}\n", totals.text()))?;
+        console.print(format!("{}\n", totals.text()))?;
         if denied && totals.errors == 0 {
             console.say("warnings are treated as errors because of --deny-warnings\n");
         }

@@ -32,7 +32,7 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
     // A plan also lists the faults that can never happen, which only the warnings reveal.
     let warnings = scenarios::examine(path, registry).findings;
     if !warnings.diagnostics().is_empty() {
-        console.say(&format!("{}\n\n", warnings.render_within(true, console.columns())));
+        console.say(format!("{}\n\n", warnings.render_within(true, console.columns())));
     }
 
     let plan = loaded.plan(seed).map_err(BadScenarios::from)?;
@@ -50,7 +50,7 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
     if args.json {
         console.json(&line(&preview))?;
     } else {
-        console.print(&human(&preview))?;
+        console.print(human(&preview))?;
     }
     if begins.is_none() {
         console.say(

@@ -133,7 +133,7 @@ pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console
     if args.json {
         console.json(&table::json(&sides, args))?;
     } else {
-        console.print(&table::text(&sides, args.runs(), console.width()))?;
+        console.print(table::text(&sides, args.runs(), console.width()))?;
     }
     Ok(sides[0].exit.max(sides[1].exit))
 }

@@ -76,7 +76,7 @@ Examples:
   # estimate when the failure became inevitable
   cargo dst explain scenarios/kv/crash.toml 50 --planted rsm.reply-recomputed --likelihood --text
 
-The last two examples enable a planted bug in the example system kv, which needs a clone of Seedbed.
+The last two examples enable a planted bug in the example system kv. Their scenario is in a clone of Seedbed.
 
 `--diff nearest` looks for a passing run by dropping one listed preemption or one fault, or by reseeding shortly \
 before the failure. It prefers dropping a preemption, and otherwise picks the run that diverges last. In the \
@@ -122,7 +122,7 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
         };
         let html = page::html(&run, chart)?;
         file.write(html)?;
-        console.print(&format!("page: {}\n", text::quoted(&path.display().to_string())))?;
+        console.print(format!("page: {}\n", text::quoted(&path.display().to_string())))?;
     } else {
         console.print(Narrative::new(&run).text())?;
     }

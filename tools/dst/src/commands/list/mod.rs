@@ -116,7 +116,7 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
     if args.json {
         console.json(&listing)?;
     } else if args.names.is_empty() {
-        console.print(&listing.overview(width))?;
+        console.print(listing.overview(width))?;
     } else {
         let mut sections = Vec::new();
         if !named.is_empty() {
@@ -125,7 +125,7 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
         if !paths.is_empty() {
             sections.push(listing.scenario_table());
         }
-        console.print(&sections.join("\n"))?;
+        console.print(sections.join("\n"))?;
     }
 
     if errors.is_empty() {

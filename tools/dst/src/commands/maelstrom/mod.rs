@@ -360,7 +360,7 @@ pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Consol
 
     output::prepare_directory(files::directory(&file))?;
     Destination::check(&file, output::Kind::Scenario)?.write(text)?;
-    console.say(&format!("the scenario is {}\n", file.display()));
+    console.say(format!("the scenario is {}\n", file.display()));
     if test.log_stderr > 0 {
         let replay = CommandLine::new("replay", &file).word(0).word("--trace");
         console.say(Lines::from("to see the output and the messages of a run: ") + replay + "\n");

@@ -241,7 +241,7 @@ fn write_scenario(
             let scenario = compose::scenario(args.system.as_ref(), &args.suite, &args.server.command)?;
             // This comment lists what the import has left out, which the user should see at once.
             for line in scenario.comments[&Part::System].lines() {
-                console.say(&format!("{line}\n"));
+                console.say(format!("{line}\n"));
             }
             scenario.to_string()
         }

@@ -79,9 +79,9 @@ pub(super) fn run(args: &NewWorkflowsArgs, registry: &Registry<'_>, console: &Co
     for (name, template) in files {
         let text = template.replace(INSTALL, &install).replace(TESTS, tests.unwrap_or_default());
         Destination::check(&directory.join(name), Kind::Template)?.write(text)?;
-        console.print(&format!("wrote {DIRECTORY}/{name}\n"))?;
+        console.print(format!("wrote {DIRECTORY}/{name}\n"))?;
     }
-    console.print(&format!(
+    console.print(format!(
         "\nonce they are on GitHub, they test each pull request and run a sweep every night\n\
          {about_setup}, set `setup` in the first two\n\
          a bundle has your executables and their output, so they upload none until you set `program-bundles`\n",

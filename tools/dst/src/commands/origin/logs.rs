@@ -45,7 +45,7 @@ impl<'a> Origin<'a> {
 
     pub(super) fn note_ignored_rust_log(&self, console: &Console) {
         if self.other_rust_log().is_some() {
-            console.say(&format!("note: {RUST_LOG} is ignored, since this command needs the run as it was saved\n"));
+            console.say(format!("note: {RUST_LOG} is ignored, since this command needs the run as it was saved\n"));
         }
     }
 
@@ -64,17 +64,16 @@ impl<'a> Origin<'a> {
     ) -> Option<String> {
         let other_run = format!("with {RUST_LOG}={} this is another run", text::quoted(rust_log));
         let Some(saved) = &record.failure else {
-            console.say(&format!("note: {other_run}\n"));
+            console.say(format!("note: {other_run}\n"));
             return None;
         };
         if report.violations().any(|failure| failure.signature == *saved) {
-            console.say(&format!("note: {other_run}, which still fails with {}\n", text::signature(saved)));
+            console.say(format!("note: {other_run}, which still fails with {}\n", text::signature(saved)));
             return None;
         }
         self.is_other_run.set(true);
         let difference = format!("{other_run}, which does not fail with {}", text::signature(saved));
-        console
-            .say(&format!("NOT THE SAME FAILURE: {difference}\n  help: unset {RUST_LOG}, or run the test with it\n"));
+        console.say(format!("NOT THE SAME FAILURE: {difference}\n  help: unset {RUST_LOG}, or run the test with it\n"));
         Some(difference)
     }
 }

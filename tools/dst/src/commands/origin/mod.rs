@@ -450,7 +450,7 @@ fn check_omitted(inputs: &Inputs, bundle: &Path, console: &Console) -> Result<()
         if !file.is_file() {
             missing.push(format!("`{}` (hash {hash})", file.display()));
         } else if !inputs::is_intact(&file, hash) {
-            console.say(&format!("note: the bundle lacks `{}`, and this one has other contents\n", file.display()));
+            console.say(format!("note: the bundle lacks `{}`, and this one has other contents\n", file.display()));
         }
     }
     if missing.is_empty() {

@@ -84,7 +84,7 @@ fn start_watchdog(limits: Limits, console: &Console) -> Result<Watchdog> {
         // A call without an overrun is only a heartbeat.
         let Some(overrun) = overrun else { return };
         let flag = if overrun == Overrun::Memory { "--memory" } else { "--timeout" };
-        console.say(&format!(
+        console.say(format!(
             "{} the run has exceeded {flag} before the moment of --break-at\n\
              help: choose an earlier moment, or replay without --break-at to see why\n",
             "error:".red().bold()

@@ -75,7 +75,7 @@ pub(super) fn run(
         console.print(kept.text(file.path()))?;
     }
     let has_planted = !origin.subject.planted.is_empty();
-    console.say(&kept.warning(file.path(), report.outcome == Outcome::Pass, has_planted));
+    console.say(kept.warning(file.path(), report.outcome == Outcome::Pass, has_planted));
     Ok(Some(kept))
 }
 

@@ -188,7 +188,7 @@ Examples:
   # write a scenario in which most seeds have the bug of this run, for the regression corpus
   cargo dst replay SCENARIO SEED --keep seeds/lost-write.toml
 
-  # print a backtrace at the second election in the example system kv, which needs a clone of Seedbed
+  # print a backtrace at the second election in the example system kv, with a scenario from a clone
   cargo dst replay scenarios/kv/crash.toml 17 --break-at raft.became_leader:2";
 
 /// Parses `TIME`, `EVENT` or `EVENT:N`.

@@ -56,7 +56,7 @@ pub(super) fn report_absent(
                 suggest_closest(name, "names", known, "--trace shows those of this run"),
             ));
         }
-        console.say(&format!("note: {absence}\n"));
+        console.say(format!("note: {absence}\n"));
     }
     Ok(())
 }

@@ -84,7 +84,7 @@ fn report_silence(activity: &Receiver<()>, console: &Console) {
             Err(RecvTimeoutError::Disconnected) => return,
         }
     }
-    console.say(&format!("{} the command is still running; press Ctrl-C, twice if necessary\n", "note:".bold()));
+    console.say(format!("{} the command is still running; press Ctrl-C, twice if necessary\n", "note:".bold()));
 }
 
 impl UserStreams for Streams {
@@ -130,7 +130,7 @@ impl UserStreams for Streams {
     }
 
     fn note(&self, text: &str) {
-        self.console.say(&format!("{} {text}\n", "note:".bold()));
+        self.console.say(format!("{} {text}\n", "note:".bold()));
     }
 }
 

@@ -238,7 +238,7 @@ impl<'a> Retest<'a> {
     /// The functions that are no longer reached, if there are any. The answer does not depend on them, so an error is
     /// only noted.
     fn unreached(&self, search: Search<'_, '_>) -> Option<Unreached> {
-        let note = |error: &anyhow::Error| self.console.say(&format!("note: cannot compare the coverage: {error:#}\n"));
+        let note = |error: &anyhow::Error| self.console.say(format!("note: cannot compare the coverage: {error:#}\n"));
         self.unreached_functions(search).inspect_err(note).ok()?.filter(|unreached| !unreached.names.is_empty())
     }
 
@@ -262,7 +262,7 @@ impl<'a> Retest<'a> {
             // The named file was not derived from another, so it is the original.
             (None, None) => named.clone(),
             (None, Some(from)) => {
-                self.console.say(&format!("note: `{from}` does not exist here, so the saved scenario is searched\n"));
+                self.console.say(format!("note: `{from}` does not exist here, so the saved scenario is searched\n"));
                 self.saved_scenario(bug)?
             }
         };

@@ -178,7 +178,7 @@ impl Retest<'_> {
     ) -> Result<()> {
         let text = self.origin.original_text().unwrap_or_else(|| today.loaded.scenario.source().to_owned());
         let searched = self.origin.with_old_code(&today.planted, self.batch, self.console, |batch| {
-            self.console.say(&format!("{purpose}\n"));
+            self.console.say(format!("{purpose}\n"));
             let mut progress = self.console.search(0);
             let subject = &RunSubject { loaded: scenario::unpinned(self.load(&text)?)?, planted: bug.planted.clone() };
             let mut seeds = Seeds::for_bug(subject, bug, batch)?;
@@ -198,7 +198,7 @@ impl Retest<'_> {
         // Another seed may read a file that the saved run has not, and that has changed since. Or the edit may
         // have removed a parameter that the old scenario sets.
         if let Some(Err(error)) = searched {
-            self.console.say(&format!("note: the measurement ended early: {error:#}\n"));
+            self.console.say(format!("note: the measurement ended early: {error:#}\n"));
         }
         Ok(())
     }

@@ -102,11 +102,11 @@ impl<'a> Retest<'a> {
         let evidence = sample::search(search, sample::size(bug.shrunk_rate), &self.budget)?;
         let name = if bug.is_regression() { file.loaded.scenario.path() } else { "the shrunk file" };
         if let Some(failing) = evidence.failing {
-            self.console.say(&format!("{name} still fails, with seed {}\n", failing.report.seed));
+            self.console.say(format!("{name} still fails, with seed {}\n", failing.report.seed));
             samples.failure = Some(EarlyFailure::Derived(Box::new(file.clone()), failing));
         } else {
             let passed = count(evidence.passed, "seed");
-            self.console.say(&format!("{name} passes {passed}, but only the original can show a fix\n"));
+            self.console.say(format!("{name} passes {passed}, but only the original can show a fix\n"));
             samples.passed_in_shrunk = Some(evidence.passed);
         }
         Ok(())
@@ -145,10 +145,10 @@ impl<'a> Retest<'a> {
 
         let rate = evidence.rate();
         if let Some(failing) = evidence.failing {
-            self.console.say(&format!("{path} had the bug too, and still fails, with seed {}\n", failing.report.seed));
+            self.console.say(format!("{path} had the bug too, and still fails, with seed {}\n", failing.report.seed));
             samples.failure = Some(EarlyFailure::Elsewhere(self.save(failing, subject, bug, Some(rate))));
         } else {
-            self.console.say(&format!("{path} had the bug too, and passes {}\n", count(evidence.passed, "seed")));
+            self.console.say(format!("{path} had the bug too, and passes {}\n", count(evidence.passed, "seed")));
         }
         if let Some(failing) = evidence.new_failure.filter(|_| samples.new_failure.is_none()) {
             let rate = Rate { failed: failing.count, runs: evidence.runs };

@@ -80,7 +80,7 @@ impl Listener for Output<'_> {
 
     fn bad_scenario(&self, error: ScenarioError, seed: u64) {
         error::print(&BadScenarios::from(error).into(), self.console);
-        self.console.say(&format!("stopped: the scenario is invalid with seed {seed} (see above)\n"));
+        self.console.say(format!("stopped: the scenario is invalid with seed {seed} (see above)\n"));
     }
 
     fn wants_checkpoints(&self) -> bool {

@@ -30,8 +30,8 @@ pub(super) fn run(results: &Path, file: &Path, reports: &Reports, console: &Cons
         console.json(&json::line(&trends))?;
     } else {
         let page = text::quoted(&file.display().to_string());
-        console.print(&format!("{}\npage: {page}\n", screen::text(&trends)))?;
+        console.print(format!("{}\npage: {page}\n", screen::text(&trends)))?;
     }
-    console.say(&screen::warnings(&trends.warnings));
+    console.say(screen::warnings(&trends.warnings));
     Ok(Exit::Passed)
 }

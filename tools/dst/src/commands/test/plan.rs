@@ -194,7 +194,7 @@ impl Execution<'_> {
             } else {
                 ""
             };
-            console.say(&format!("note: {} did not run{help}\n", count(left as u64, "target")));
+            console.say(format!("note: {} did not run{help}\n", count(left as u64, "target")));
         }
         let has_warnings = all.iter().flat_map(|results| &results.tests).any(|test| !test.warnings.is_empty());
         if has_warnings {
@@ -206,7 +206,7 @@ impl Execution<'_> {
         }
         // `cargo test` starts this command for each cluster test, and would show a general note each time.
         let has_general_notes = !suites.iter().any(|suite| suite.is_plain_build);
-        console.say(&report::reach(all, has_general_notes));
+        console.say(report::reach(all, has_general_notes));
         // Only libraries have doctests. The name of a suite contains the kind of its Cargo target.
         if plan.omits_doctests && suites.iter().any(|suite| suite.name.contains("/lib/")) {
             console.say("note: doctests were not run; `cargo test --doc` runs them\n");

@@ -98,7 +98,7 @@ impl Page {
 
     /// What has kept the sweep from testing all that it was asked to.
     fn add_harness_trouble(&mut self, summary: &Summary) {
-        self.section("Not complete", BEFORE_LIST, summary.unfinished.iter().map(|line| list_item(&line.to_string())));
+        self.section("Not complete", BEFORE_LIST, summary.unfinished.iter().map(|line| list_item(line.to_string())));
         self.section("Harness errors", BEFORE_LIST, summary.errors.iter().map(list_item));
         self.section("An invalid scenario ended the sweep", BEFORE_BLOCKS, summary.bad_scenario.iter().map(run_error));
 

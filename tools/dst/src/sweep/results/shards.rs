@@ -267,7 +267,8 @@ mod tests {
     fn totals(runs: u64, has_bug: bool) -> Totals {
         let best = json!({
             "scenario": 0, "seed": 0, "events": 0, "digest": "", "kind": "Runaway", "signature": "", "at_ns": 0,
-            "explanation": "", "replay": "", "record": { "seed": 0 },
+            "explanation": "", "record": { "seed": 0 },
+            "replay": { "variables": [], "subcommand": "replay", "words": [] },
         });
         let bug = json!({ "count": 1, "faults": {}, "scenarios": {}, "best": best, "examples": [] });
         let mut totals = Totals { counts: Counts { runs, ..Counts::default() }, ..Totals::default() };

@@ -144,7 +144,7 @@ fn an_event_that_a_node_repeats_gets_a_line_each_time() {
 
 #[test]
 fn a_stall_is_told_with_the_operation_that_it_holds() {
-    assert_in_order(&narrative("do.disk_stall = 'worker'"), &["fault: disk_stall", "a stall holds a write: seen"]);
+    assert_in_order(&narrative("do.disk_stall = 'worker'"), &["fault: disk_stall", "a stall holds a change: seen"]);
 }
 
 #[test]

@@ -26,7 +26,7 @@ name = "programs"
 command = "sh"
 args = ["/serve"]
 ready.line = "up"
-env_file = "DIRECTORY/variables"
+env_file = ["DIRECTORY/variables"]
 files."/included".include = "included"
 files."/serve" = """
 if [ "$WORD" = café ] && [ "$(wc -c </included)" = 6 ]; then
@@ -88,7 +88,8 @@ fn another_encoding_is_refused_with_its_line() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("latin-1.toml").display().to_string();
     fs::write(&file, b"[system]\nname = 'forgetful'\n# caf\xe9\n").unwrap();
-    let errors = ["check", "check-history"].map(|command| dst(&format!("{command} {file}")).expect(Exit::BadInput).err);
+    let errors =
+        ["check", "check-history"].map(|command| dst(&format!("{command} {file}")).expect(Exit::BadInput).text());
     insta::assert_snapshot!(errors.concat().replace(&file, "FILE"));
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{Buffer, dst, run_from, system};
 
 /// Every run fails, because its operations succeed.
-const FAILING: &str = "[system]\nname = 'forgetful'\n[run]\nmain = '100ms'\n[[workload]]\nname = 'mixed'\n\
+const FAILING: &str = "[system]\nname = 'forgetful'\nclients = 1\n[run]\nmain = '100ms'\n[[workload]]\nname = 'mixed'\n\
                        [expect.run]\nops_ok = { max = 0 }\n";
 
 /// Pieces that mean something to a shell, a terminal, a log, Markdown, XML or `dst` itself.

@@ -9,6 +9,7 @@ use seedbed::{FailureKind, Stamp};
 use crate::base::lines::Lines;
 use crate::base::text::{self, count};
 use crate::report::file_systems;
+use crate::report::highlighted;
 use crate::report::trends::words;
 use crate::sweep::failure::Failure;
 use crate::sweep::planted::Search;
@@ -117,7 +118,7 @@ fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> Lines {
 }
 
 fn command_row(command: impl Into<Lines>) -> Lines {
-    Lines::from("    ") + Lines::highlighted(command) + "\n"
+    Lines::from("    ") + highlighted(command) + "\n"
 }
 
 /// One run of each other scenario with the same failure. A good check catches many causes, so a fix needs them all.
@@ -270,7 +271,7 @@ fn harness_failures(summary: &Summary, max_shown: usize) -> Lines {
     let mut text = Lines::default();
     if let Some(RunError { scenario, seed, replay, .. }) = &summary.bad_scenario {
         let title = format!("{scenario} is invalid with seed {seed}, and the sweep ended there");
-        text += Lines::from(format!("{}\n  ", title.red().bold())) + Lines::highlighted(replay) + "\n";
+        text += Lines::from(format!("{}\n  ", title.red().bold())) + highlighted(replay) + "\n";
     }
     for (n, what) in
         [(summary.nondeterministic, "ran nondeterministically"), (summary.harness_failures, "could not be run")]
