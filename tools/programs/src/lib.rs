@@ -15,13 +15,4 @@
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
-mod codecs;
-mod image;
-mod maelstrom;
-mod plugin;
-mod programs;
-mod test;
-mod violations;
-
-pub use plugin::Plugin;
-pub use seedbed_linux::program;
+pub use program_systems::{Plugin, program};

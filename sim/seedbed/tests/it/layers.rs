@@ -1,4 +1,4 @@
-//! The directories of each part of `seedbed`, and of the system `programs`, import downwards only, and unsafe code
+//! The directories of each part of `seedbed`, and of the built-in systems, import downwards only, and unsafe code
 //! and signal handlers stay in their places.
 //!
 //! The table in the `lib.rs` or `mod.rs` of a part defines its layers. A crate can import only what its manifest lists.
@@ -83,16 +83,18 @@ fn imports_point_downwards() {
 }
 
 #[test]
-fn the_imports_of_the_system_for_programs_point_downwards() {
-    let root_file = source_directory("../tools/programs").join("programs/mod.rs");
-    // The modules `violations`, `codecs` and `image` lie below all built-in systems, and import nothing of theirs.
+fn the_imports_of_the_built_in_systems_point_downwards() {
+    let source = source_directory("../tools/programs/systems");
+    assert_eq!(upward_below(&source.join("lib.rs"), |code| code), [""; 0]);
+
+    // These modules lie below `servers`, as the first assertion has shown.
     let edit = |code: String| {
         code.replace("crate::violations", "violations")
             .replace("crate::codecs", "codecs")
             .replace("crate::image", "image")
-            .replace("crate::programs::", "crate::")
+            .replace("crate::servers::", "crate::")
     };
-    assert_eq!(upward_below(&root_file, edit), [""; 0]);
+    assert_eq!(upward_below(&source.join("servers/mod.rs"), edit), [""; 0]);
 }
 
 #[test]
@@ -101,7 +103,8 @@ fn only_the_boundary_the_loader_and_the_commands_handle_signals() {
         let code = fs::read_to_string(path).unwrap();
         ["libc::sigaction(", "libc::signal(", "signal_hook::"].iter().any(|call| code.contains(call))
     };
-    let parts = PARTS.into_iter().chain(["platform", "check", "toolchains", "../tools/dst", "../tools/programs"]);
+    let tools = ["../tools/dst", "../tools/programs", "../tools/programs/systems"];
+    let parts = PARTS.into_iter().chain(["platform", "check", "toolchains"]).chain(tools);
     let places = [("core", "boundary"), ("loader", "arch"), ("../tools/dst", "base"), ("../tools/dst", "commands")];
     let places = places.map(|(part, directory)| source_directory(part).join(directory));
 
