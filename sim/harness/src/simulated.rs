@@ -1,7 +1,7 @@
 //! The exports of the crate's root that exist only with the simulator.
 
 #[doc(hidden)]
-pub use crate::plugin::ProgramsPlugin;
+pub use crate::plugin::{ProgramsPlugin, test as existing_tests};
 #[doc(hidden)]
 pub use crate::run::forks::branch::{Branch, BreakAt, Unreached};
 #[doc(hidden)]

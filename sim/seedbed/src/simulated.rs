@@ -80,7 +80,7 @@ pub use seedbed_core::{boundary, check, fault, trace};
 #[doc(hidden)]
 pub use seedbed_harness::{
     Branch, BreakAt, Measured, Planned, ProgramsPlugin, Reseed, Snapshots, Stream, Strike, Strikes, Unreached, Usage,
-    attempt, control, failpoints, fault_points, is_mostly_vacuous, main_begins, tally, timeline,
+    attempt, control, existing_tests, failpoints, fault_points, is_mostly_vacuous, main_begins, tally, timeline,
 };
 pub use seedbed_harness::{
     Client, DynSystem, Manifest, Obligation, Outcome, ProgramsReport, Report, RunError, RunOptions, Scenario, Stop,

@@ -140,7 +140,7 @@ pub(super) fn override_flags(cargo: &mut Command, flags: &[String], key: &str, v
 
 /// The shell script that Cargo runs in place of rustc. It adds the flags to each call that has `--target`. In them,
 /// `${0%/*}` is the directory of the script itself.
-pub(super) fn wrapper_script(flags: &str) -> String {
+fn wrapper_script(flags: &str) -> String {
     format!(
         r#"#!/bin/sh
 case " $* " in *' --target '*) exec "$@" {flags};; esac
@@ -234,7 +234,7 @@ fn check_pass(rustc: &mut Command) -> Result<(), String> {
 }
 
 /// Writes an executable file, unless it exists. Other processes may do so at the same time.
-pub(super) fn write_once(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn write_once(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if !path.exists() {
         let partial = path.with_extension(std::process::id().to_string());
         fs::create_dir_all(path.with_file_name(""))?;

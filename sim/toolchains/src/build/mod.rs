@@ -4,12 +4,10 @@ mod cargo;
 mod cargo_json;
 mod go;
 mod go_helpers;
-mod profile_guided;
 mod test_target;
 mod tool;
 
 pub use cargo::{BuildOptions, build_binary};
 pub use go::{GoCommand, GoPackage, scratch_directory};
-pub use profile_guided::GuidedBuild;
 use seedbed_core::programs::ExecutableError;
 pub use test_target::TestTarget;

@@ -1,7 +1,7 @@
 //! How much work a run of a test has done, and the deadlocks that are presumed because of it.
 
 use seedbed::Report;
-use toolchains::test::{PATIENCE_ENDED, is_test_hang};
+use seedbed::existing_tests::{PATIENCE_ENDED, is_test_hang};
 
 /// The work for which a test may stay blocked while other threads run, before it is presumed to be deadlocked. Work is
 /// counted in events and hits of breakpoints, and this much takes nearly a second of CPU time.

@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 
 use protocols::Codecs;
 use seedbed::ProgramsPlugin;
-pub(crate) use toolchains::test::NAME as TEST;
+pub(crate) use seedbed::existing_tests::NAME as TEST;
 
 use crate::base::exit::BadInput;
 

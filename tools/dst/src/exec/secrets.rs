@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use std::fs;
 
 use seedbed::scenario::Plan;
-use toolchains::environment::References;
 
+use crate::catalog::programs;
 use crate::catalog::inputs::real_path;
 
 /// As in the trace, shorter values are not secrets.
@@ -19,10 +19,8 @@ pub(super) struct Secrets(Vec<(String, String)>);
 impl Secrets {
     pub(super) fn of(plan: &Plan) -> Secrets {
         let mut secrets = Secrets::default();
-        // A native system may have such keys for another purpose. And if a value is missing, no run is made.
-        let references: References = plan.system_params().try_into().unwrap_or_default();
-        let resolved = references.resolve(&|path| fs::read(real_path(path))).unwrap_or_default();
-        for (name, value) in &resolved.secrets {
+        let Some(plugin) = programs::plugin() else { return secrets };
+        for (name, value) in &plugin.secrets(plan, &|path| fs::read(real_path(path))) {
             secrets.add(name, value);
         }
         secrets

@@ -12,8 +12,8 @@ use check::{Mentions, sort};
 use seedbed::scenario::{Replay, Sighting};
 use seedbed::{Failure, FailureKind, Report};
 use serde::{Deserialize, Serialize};
-use toolchains::test::is_test_failure;
-use toolchains::test::suite::is_suite_failure;
+use seedbed::existing_tests::is_test_failure;
+use seedbed::existing_tests::suite::is_suite_failure;
 
 use super::definition::{Swept, TestName};
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};

@@ -10,7 +10,7 @@ use seedbed::scenario::Bounds;
 use seedbed::tally::Expectations;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use toolchains::test::name_of_tests;
+use seedbed::existing_tests::name_of_tests;
 use twox_hash::XxHash3_64;
 
 use super::points::FirstTier;

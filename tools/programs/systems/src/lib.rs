@@ -26,7 +26,7 @@ mod maelstrom;
 mod plugin;
 mod programs;
 mod servers;
-mod test;
+pub mod test;
 mod violations;
 
 pub use plugin::Plugin;

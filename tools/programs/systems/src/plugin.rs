@@ -1,5 +1,6 @@
 //! Implements [`ProgramsPlugin`], through which the commands use this crate without depending on it.
 
+use toolchains::environment::References;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,7 +22,7 @@ type ReadSystem = fn(&str) -> Box<dyn DynSystem>;
 const SYSTEMS: &[(&str, ReadSystem)] = &[
     (programs::NAME, read::<programs::Programs>),
     (maelstrom::NAME, read::<maelstrom::Maelstrom>),
-    (toolchains::test::NAME, read::<test::Test>),
+    (seedbed::existing_tests::NAME, read::<test::Test>),
 ];
 
 /// The argument for `seedbed_tools::plug_in`, which lets a `dst` run programs.
@@ -49,6 +50,12 @@ impl ProgramsPlugin for Plugin {
     fn has_suite(&self, plan: &Plan) -> bool {
         let params = plan.system_params();
         params.get("roles").and_then(|roles| roles.get("client")?.get("tests")).is_some()
+    }
+
+    fn secrets(&self, plan: &Plan, read: &dyn Fn(&Path) -> io::Result<Vec<u8>>) -> Vec<(String, String)> {
+        // A native system may have such keys for another purpose. And if a value is missing, no run is made.
+        let references: References = plan.system_params().try_into().unwrap_or_default();
+        references.resolve(read).unwrap_or_default().secrets
     }
 
     fn executable(&self, path: &Path) -> Arc<dyn DynExecutable> {

@@ -5,7 +5,7 @@
 use anyhow::Result;
 use seedbed::Report;
 use seedbed::scenario::{Draft, Replay, Source};
-use toolchains::test::variables::RUST_LOG;
+use seedbed::existing_tests::variables::RUST_LOG;
 
 use super::Origin;
 use crate::analysis::shrink::values::set_at;

@@ -11,7 +11,7 @@ use anyhow::Result;
 use nix::sys::signal::{Signal, raise};
 use serde::Deserialize;
 use toolchains::build::TestTarget;
-use toolchains::test::{CLUSTER_PROTOCOL, protocol_mismatch};
+use seedbed::existing_tests::{CLUSTER_PROTOCOL, protocol_mismatch};
 
 use super::plan::{DEFAULT_TIME_LIMIT, Plan, Stop};
 use crate::base::exit::BadInput;

@@ -20,7 +20,7 @@ use anyhow::Result;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Command};
 use seedbed::ProgramsPlugin;
-use toolchains::test::variables::provide_variables;
+use seedbed::existing_tests::variables::provide_variables;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output;

@@ -25,7 +25,7 @@ use nix::unistd::Pid;
 use seedbed::Failure;
 use seedbed::boundary::isolation;
 use seedbed::host::{Executables, HostFiles};
-use toolchains::test::variables::variables;
+use seedbed::existing_tests::variables::variables;
 use twox_hash::XxHash3_64;
 
 use super::changes::Watched;

@@ -27,7 +27,7 @@ use seedbed::boundary::isolation::{self, Diagnosis, End};
 use seedbed::boundary::{Profile, is_panic_hook_taken};
 use seedbed::scenario::Draft;
 use seedbed::{Scenario, Snapshots, Usage};
-use toolchains::test::variables::provide_variables;
+use seedbed::existing_tests::variables::provide_variables;
 
 use super::capture::{Capture, Item, UNBATCHED_RECORDS};
 use super::in_process::InProcess;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use seedbed::host::LoopEnd;
 use seedbed::system::Excuse;
 use seedbed::{FailureKind, ProcessEnd, Report};
-use toolchains::test::is_test_timeout;
+use seedbed::existing_tests::is_test_timeout;
 
 use super::{RunResult, death};
 use crate::catalog::spin_loops;

@@ -8,7 +8,7 @@ use seedbed::boundary::HarnessError;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::{Plan, Replay, ScenarioError};
 use seedbed::{DynSystem, Report, Reseed, RunError, RunOptions, Scenario};
-use toolchains::test::variables::RUST_LOG;
+use seedbed::existing_tests::variables::RUST_LOG;
 
 use super::{RunResult, watchdog};
 use crate::base::command_line::CommandLine;

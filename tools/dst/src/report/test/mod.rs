@@ -11,7 +11,7 @@ use anyhow::{Result, bail};
 use seedbed::Report;
 use seedbed::fault_points::SEEDS_PER_BASELINE;
 use serde::Serialize;
-use toolchains::test::is_test_leak;
+use seedbed::existing_tests::is_test_leak;
 
 use crate::base::command_line::CommandLine;
 use crate::base::exit::BadScenarios;

@@ -12,7 +12,7 @@
 use std::ops::RangeInclusive;
 use std::time::Instant;
 
-use toolchains::test::runner::Runner;
+use program_systems::test::runner::Runner;
 
 use super::driver::TestDriver;
 use super::runs::Runs;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use anyhow::Result;
 use seedbed::host::Executables;
 use toolchains::build::TestTarget;
-use toolchains::test::runner::Runner;
-use toolchains::test::variables::provide_variables;
+use program_systems::test::runner::Runner;
+use seedbed::existing_tests::variables::provide_variables;
 
 use super::cargo_variables;
 use super::output::Simulator;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use seedbed::ProgramsPlugin;
 use toolchains::build::scratch_directory;
-use toolchains::test::runner::Runner;
+use program_systems::test::runner::Runner;
 
 use super::go::WRITABLE;
 use super::output::Simulator;

@@ -7,7 +7,7 @@
 use anyhow::Result;
 use seedbed::system::Excuse;
 use seedbed::{FailureKind, Outcome, ProgramFailure, Report};
-use toolchains::test::{CLUSTER_BEGAN, NAME};
+use seedbed::existing_tests::{CLUSTER_BEGAN, NAME};
 
 use super::driver::{Test, TestDriver};
 use super::runs::{Runs, failure_of};

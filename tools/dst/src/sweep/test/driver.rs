@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use seedbed::Report;
 use seedbed::system::Excuse;
-use toolchains::test::runner::Runner;
+use program_systems::test::runner::Runner;
 
 use super::budget::has_choices;
 use super::result::TestResult;

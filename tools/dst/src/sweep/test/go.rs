@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 use seedbed::host::ExecutableError;
 use toolchains::build::{GoCommand, GoPackage, scratch_directory};
-use toolchains::test::runner::Runner;
+use program_systems::test::runner::Runner;
 
 use super::go_pattern::Pattern;
 use super::output::Simulator;

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use seedbed::Report;
 use seedbed::trace::{Kind, Payload, Record};
-use toolchains::test::output::{OutputPart, OutputParts, labelled};
+use seedbed::existing_tests::output::{OutputPart, OutputParts, labelled};
 
 use super::driver::TestDriver;
 use super::result::{TestResult, TestStatus};

@@ -11,7 +11,7 @@ use std::slice;
 use anyhow::Result;
 use seedbed::system::Excuse;
 use seedbed::{FailureKind, Outcome, Report};
-use toolchains::test::is_test_hang;
+use seedbed::existing_tests::is_test_hang;
 
 use super::driver::TestDriver;
 use super::runs::{Runs, failure_of, has_bug, has_failed};

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use seedbed::system::Excuse;
 use seedbed::{Failure, FailureKind, Outcome, Report};
-use toolchains::test::{CLUSTER_BEGAN, is_test_leak, is_test_timeout};
+use seedbed::existing_tests::{CLUSTER_BEGAN, is_test_leak, is_test_timeout};
 
 use super::output::Layout;
 use super::suite::Sharing;

@@ -17,9 +17,10 @@ use seedbed::host::Places;
 use seedbed::scenario::{ScenarioFile, WorkloadEntry};
 use seedbed::{Phase, ProgramsPlugin, Report, Scenario, Time};
 use toml::{Table, toml};
-use toolchains::test::runner::Runner;
-use toolchains::test::variables::RUST_LOG;
-use toolchains::test::{FAULT_POINTS_BEGAN, SETUP_ENDED, name_of_tests, places};
+use program_systems::test::runner::Runner;
+use seedbed::existing_tests::variables::RUST_LOG;
+use seedbed::existing_tests::{FAULT_POINTS_BEGAN, SETUP_ENDED, name_of_tests, };
+use program_systems::test::places;
 
 use super::output::Simulator;
 use crate::analysis::work::PATIENCE;
@@ -298,7 +299,7 @@ impl<'a> Case<'a> {
         let mut workloads = Vec::new();
         if self.sharing == Sharing::UntilSchedule {
             workloads.push(WorkloadEntry {
-                name: toolchains::test::START.into(),
+                name: seedbed::existing_tests::START.into(),
                 phase: Phase::Setup,
                 ..Default::default()
             });

@@ -5,7 +5,7 @@
 
 use anyhow::Result;
 use seedbed::{Outcome, Report};
-use toolchains::test::is_test_failure;
+use seedbed::existing_tests::is_test_failure;
 
 use super::driver::TestDriver;
 use super::runs::{Runs, failure_of, has_bug, has_timeout};

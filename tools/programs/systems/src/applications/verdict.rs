@@ -8,7 +8,7 @@ use seedbed::scenario::Diagnostic;
 use seedbed::system::{TestCounts, Witness, refuse, time_out_setup, with_evidence};
 use seedbed::time;
 use serde::{Deserialize, Serialize};
-use toolchains::test::suite::TEST;
+use seedbed::existing_tests::suite::TEST;
 
 use super::execution::{Executed, Incomplete, TIMEOUT, WHOLE_SUITE, execute};
 use super::junit::Test;

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{ObligationKind, Swarm, skip_smoke_test};
 use seedbed::{Client, Date, Manifest, NoArgs, Phase, System, Topology};
-use toolchains::test::suite::ORACLE;
+use seedbed::existing_tests::suite::ORACLE;
 
 use crate::applications;
 use crate::image::Image;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use toolchains::test::output::OutputPart;
+use seedbed::existing_tests::output::OutputPart;
 
 /// An excerpt keeps this many of the first lines, of the last lines before the stack traces, and of the first lines of
 /// the stack traces.
@@ -57,7 +57,7 @@ impl fmt::Display for Excerpt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use toolchains::test::output::OutputParts;
+    use seedbed::existing_tests::output::OutputParts;
 
     #[test]
     fn neither_a_long_log_nor_many_stacks_displace_a_message() {

@@ -4,12 +4,15 @@
 //! |---|---|
 //! | `workloads` | runs the test, and reports its verdict |
 //! | `transcript`, `excerpt` | the failures in the output of a test, and the lines that their reports show |
+//! | `runner`, `places` | the arguments and verdicts of libtest and Go; the directories that a test sees |
 //! | `results` | the subtests that have run, and the totals of a command's test runner |
 //! | `cluster` | the nodes and faults that a cluster test adds |
 
 mod cluster;
 mod excerpt;
+pub mod places;
 mod results;
+pub mod runner;
 mod transcript;
 mod workloads;
 
@@ -23,8 +26,8 @@ use seedbed::{Manifest, NoArgs, Phase, System, Topology};
 use seedbed_linux::program::{Executable, Program};
 use serde::{Deserialize, Serialize};
 use toolchains::build::GoCommand;
-use toolchains::test::runner::Runner;
-use toolchains::test::{MARKS, NAME, START, places, variables};
+use runner::Runner;
+use seedbed::existing_tests::{MARKS, NAME, START, variables};
 
 use crate::servers::{HistoryFitsModel, Printed, TransactionsAreIsolated};
 use crate::violations;

@@ -11,8 +11,8 @@ use std::sync::LazyLock;
 
 use check::sort;
 use regex_lite::Regex;
-use toolchains::test::output::{OutputPart, OutputParts};
-use toolchains::test::runner::{GoState, Runner, go_event, resumed_go_test};
+use seedbed::existing_tests::output::{OutputPart, OutputParts};
+use crate::test::runner::{GoState, Runner, go_event, resumed_go_test};
 
 use super::excerpt::Excerpt;
 

@@ -12,8 +12,8 @@ use seedbed::system::{Excuse, Witness, note_excuse, note_skipped, with_evidence}
 use seedbed::{Client, NoArgs};
 use seedbed_linux::program::Child;
 use serde::Serialize;
-use toolchains::test::runner::{Ending, ExitingThread, Judge, Runner, Verdict};
-use toolchains::test::{FAILED, LEAKED, PANICKED, name_of_tests};
+use crate::test::runner::{Ending, ExitingThread, Judge, Runner, Verdict};
+use seedbed::existing_tests::{FAILED, LEAKED, PANICKED, name_of_tests};
 
 use super::cluster::TestCluster;
 use super::results::Results;

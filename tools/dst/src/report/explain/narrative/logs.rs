@@ -13,7 +13,7 @@ use std::sync::LazyLock;
 
 use regex_lite::Regex;
 use seedbed::trace::{Kind, Payload, Record};
-use toolchains::test::output::{OutputPart, OutputParts};
+use seedbed::existing_tests::output::{OutputPart, OutputParts};
 
 use super::facts::Facts;
 use super::groups::{Group, group_by, interleave, shape, singletons};

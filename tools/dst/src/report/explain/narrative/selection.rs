@@ -10,8 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::trace::Kind;
-use toolchains::test::MARKS;
-use toolchains::test::suite::is_suite_failure;
+use seedbed::existing_tests::MARKS;
+use seedbed::existing_tests::suite::is_suite_failure;
 
 use super::application::Application;
 use super::assertion::Assertion;

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use protocols::{Content, Part};
 use seedbed::trace::{Kind, Message, Payload, Record};
-use toolchains::test::MARKS;
+use seedbed::existing_tests::MARKS;
 
 use super::facts::Facts;
 use super::groups::{Group, group_and_mix, group_by, interleave, singletons};

@@ -6,7 +6,7 @@
 
 use check::sort;
 use seedbed::trace::{Goroutines, Payload, Preemption, Record};
-use toolchains::test::is_test_failure;
+use seedbed::existing_tests::is_test_failure;
 
 use super::facts::Facts;
 use super::groups::{Group, singletons};

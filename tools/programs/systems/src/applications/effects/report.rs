@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use seedbed::attempt::Attempt;
 use seedbed::system::{ObligationKind, Witness, note_attempts, note_effects, with_evidence};
-use toolchains::test::suite::EFFECT;
+use seedbed::existing_tests::suite::EFFECT;
 
 use super::{Difference, Expectation, Table};
 use crate::servers::config::params::Params;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use seedbed::attempt::{Attempt, RunOver};
 use serde::{Deserialize, Serialize};
-use toolchains::test::suite::WRONG_EFFECT;
+use seedbed::existing_tests::suite::WRONG_EFFECT;
 
 use super::Judge;
 use crate::applications::effects::{self, Difference, Table};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use seedbed::attempt::{Attempt, RunOver};
 use seedbed::system::{Excuse, Witness, note_excuse, with_evidence};
 use serde::{Deserialize, Serialize};
-use toolchains::test::suite::EFFECT;
+use seedbed::existing_tests::suite::EFFECT;
 
 use super::damage::{Damage, describe_wait};
 use super::{Hold, Judge};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use seedbed::NodeId;
 use seedbed::attempt::{Attempt, Race, RunOver};
 use seedbed::system::{Excuse, note_excuse, note_skipped};
-use toolchains::test::suite::EFFECT;
+use seedbed::existing_tests::suite::EFFECT;
 
 use super::driver::Driver;
 use super::interleaving::Interleaving;

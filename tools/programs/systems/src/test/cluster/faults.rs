@@ -9,7 +9,7 @@ use seedbed::system::Swarm;
 use seedbed::{Manifest, NoArgs, System, Topology};
 use seedbed_linux::program::Executable;
 use toml::{Table, Value, toml};
-use toolchains::test::{AWAIT, NAME};
+use seedbed::existing_tests::{AWAIT, NAME};
 
 use super::nodes::TEST_NODE;
 use super::protocol::{Faults, SwarmSettings};

@@ -14,7 +14,7 @@ use seedbed::control::{self, Awaits, Connection, Control, ThreadState, between_s
 use seedbed::history::{self, Entry, History, Op};
 use seedbed::system::quiet_time_left;
 use seedbed::{NodeId, Time, event, metric, node, time};
-use toolchains::test::{HUNG, PATIENCE_ENDED};
+use seedbed::existing_tests::{HUNG, PATIENCE_ENDED};
 
 use super::TestCluster;
 use crate::servers::Printed;

@@ -10,7 +10,7 @@ use seedbed::control::{self, Awaits, Rules, between_steps};
 use seedbed::fault_points::{self, Await, Settings};
 use seedbed::{NodeId, event, node, time};
 use toml::Table;
-use toolchains::test::{AWAIT, FAULT_POINTS_BEGAN, SETUP_ENDED};
+use seedbed::existing_tests::{AWAIT, FAULT_POINTS_BEGAN, SETUP_ENDED};
 
 use super::nodes::{PORT_TIMEOUT, await_condition};
 use super::{TestCluster, message_names};

@@ -43,7 +43,7 @@ use seedbed::system::{
 use seedbed::{Time, event, node, task};
 use seedbed_linux::program::{Replies, handle_requests};
 use serde_json::{Value, json};
-use toolchains::test::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, FAILED, protocol_mismatch};
+use seedbed::existing_tests::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, FAILED, protocol_mismatch};
 
 use super::Params;
 use crate::servers::{Printed, PrintedHistory};

@@ -10,8 +10,8 @@ use seedbed::fs::FileSystem;
 use seedbed::system::TARGET_KEYWORDS;
 use seedbed::{NodeId, history, time};
 use seedbed_linux::program::Program;
-use toolchains::test::NAME;
-use toolchains::test::output::labelled;
+use seedbed::existing_tests::NAME;
+use seedbed::existing_tests::output::labelled;
 
 use super::calls::Mailbox;
 use super::faults::Draws;

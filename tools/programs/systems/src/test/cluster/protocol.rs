@@ -1,7 +1,7 @@
 //! The requests of the crate `seedbed-test`, which are lines of JSON on `/dev/seedbed`.
 //!
 //! The reply to a [`Call`] is `{"Ok": VALUE}`, or `{"Err": TEXT}` for a mistake of the test. A [`Notice`] has none. Any
-//! incompatible change must raise [`VERSION`](toolchains::test::CLUSTER_PROTOCOL) in both crates.
+//! incompatible change must raise [`VERSION`](seedbed::existing_tests::CLUSTER_PROTOCOL) in both crates.
 
 use std::collections::BTreeMap;
 

@@ -1,19 +1,19 @@
 //! Builds an executable with profile-guided optimisation: first with counters, and then with their values.
 //!
-//! As in [`super::cargo`], a wrapper of the compiler adds the flags, so that the project's own `rustflags` stay.
+//! A wrapper of the compiler adds the flags, so that the project's own `rustflags` stay.
 //!
 //! Workers are killed, fork, and may give up the right to write files, so they cannot write their counters when they
 //! exit. LLVM's *continuous mode* maps the counters to their file instead, which all processes share. That mode cannot
 //! profile values, such as the targets of indirect calls.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs, io};
 
-use super::cargo::{BUILD_DIRECTORY, metadata, tool, wrapper_script, write_once};
-use super::cargo_json::Artifact;
-use super::tool::output;
+use serde_json::Value;
 
+// In these flags, `${0%/*}` is the directory of the wrapper.
 const COUNTING_FLAGS: &str =
     r#"-Cprofile-generate="${0%/*}/../counters" -Cllvm-args=-runtime-counter-relocation -Cllvm-args=-disable-vp"#;
 const GUIDED_FLAGS: &str = r#"-Cprofile-use="${0%/*}/merged.profdata" -Cllvm-args=-disable-vp"#;
@@ -22,7 +22,7 @@ const GUIDED_FLAGS: &str = r#"-Cprofile-use="${0%/*}/merged.profdata" -Cllvm-arg
 const PROFDATA: &str = "LLVM_PROFDATA";
 
 /// The two builds of one executable, in the subdirectory `optimized` of the target directory.
-pub struct GuidedBuild {
+pub(super) struct GuidedBuild {
     /// The arguments of `cargo build` that select the executable.
     flags: Vec<String>,
     directory: PathBuf,
@@ -36,13 +36,16 @@ impl GuidedBuild {
     /// # Errors
     ///
     /// Fails if there is no workspace, or no `llvm-profdata` that matches the compiler.
-    pub fn new(flags: Vec<String>) -> Result<GuidedBuild, String> {
-        let here = Path::new(".");
-        let directory = metadata(here, &flags)?.target_directory.join("optimized");
-        let version = output(tool("rustc", here).arg("-vV"), "")?;
+    pub(super) fn new(flags: Vec<String>) -> Result<GuidedBuild, String> {
+        let mut cargo = tool("cargo");
+        cargo.args(["metadata", "--no-deps", "--format-version=1"]);
+        cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path=")));
+        let target = paths_in(&output(&mut cargo)?, "target_directory").pop().ok_or("Cargo names no target directory")?;
+        let directory = target.join("optimized");
+        let version = output(tool("rustc").arg("-vV"))?;
         let host = field(&version, "host:").ok_or("rustc names no host")?.to_owned();
         let llvm = llvm_version(&version).ok_or("rustc names no version of LLVM")?;
-        let sysroot = output(tool("rustc", here).args(["--print", "sysroot"]), "")?;
+        let sysroot = output(tool("rustc").args(["--print", "sysroot"]))?;
         let profdata = find_profdata(&Path::new(&sysroot).join("lib/rustlib").join(&host).join("bin"), llvm)?;
         Ok(GuidedBuild { flags, directory, host, profdata })
     }
@@ -52,7 +55,7 @@ impl GuidedBuild {
     /// # Errors
     ///
     /// Fails if the build does, or if it has no single executable.
-    pub fn counting(&self) -> Result<Command, String> {
+    pub(super) fn counting(&self) -> Result<Command, String> {
         let mut command = Command::new(self.build("counting", COUNTING_FLAGS)?);
         remove(&self.counters())?;
         // `%c` selects the continuous mode, and `%m` lets processes share the file.
@@ -65,14 +68,14 @@ impl GuidedBuild {
     /// # Errors
     ///
     /// Fails if there are no counters, or the build fails.
-    pub fn guided(&self) -> Result<PathBuf, String> {
+    pub(super) fn guided(&self) -> Result<PathBuf, String> {
         // Cargo does not know that the build depends on the profile.
         let target = self.directory.join("guided");
         remove(&target)?;
         fs::create_dir_all(&target).map_err(|error| format!("{}: {error}", target.display()))?;
         let mut merge = Command::new(&self.profdata);
         merge.arg("merge").arg("--output").arg(target.join("merged.profdata")).arg(self.counters());
-        output(merge.stderr(Stdio::piped()), "")?;
+        output(&mut merge)?;
 
         let built = self.build("guided", GUIDED_FLAGS)?;
         let path = self.directory.join("dst");
@@ -88,20 +91,46 @@ impl GuidedBuild {
     fn build(&self, name: &str, rustc_flags: &str) -> Result<PathBuf, String> {
         let target = self.directory.join(name);
         let wrapper = target.join("wrapper");
-        write_once(&wrapper, wrapper_script(rustc_flags).as_bytes())
+        // With `--target`, Cargo passes that flag for all crates but build scripts and macros.
+        let script = format!("#!/bin/sh\ncase \" $* \" in *' --target '*) exec \"$@\" {rustc_flags};; esac\nexec \"$@\"\n");
+        fs::create_dir_all(&target)
+            .and_then(|()| fs::write(&wrapper, script))
+            .and_then(|()| fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)))
             .map_err(|error| format!("{}: {error}", wrapper.display()))?;
 
-        let mut cargo = tool("cargo", Path::new("."));
+        let mut cargo = tool("cargo");
         cargo.args(["build", "--release", "--message-format=json-render-diagnostics", "--target", &self.host]);
         cargo.arg("--target-dir").arg(&target).args(&self.flags);
-        cargo.env("RUSTC_WRAPPER", wrapper).env(BUILD_DIRECTORY, &target).stderr(Stdio::inherit());
-        let messages = output(&mut cargo, "")?;
-        let built: Vec<Artifact> = messages.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        cargo.env("RUSTC_WRAPPER", wrapper).env("CARGO_BUILD_BUILD_DIR", &target).stderr(Stdio::inherit());
+        let built = paths_in(&output(&mut cargo)?, "executable");
         match &built[..] {
-            [only] => Ok(only.executable.clone().into()),
+            [only] => Ok(only.clone()),
             _ => Err(format!("expected one executable, found {}: select it with `-- --bin NAME`", built.len())),
         }
     }
+}
+
+/// A command for `cargo` or `rustc`. The variables `CARGO` and `RUSTC` override these executables.
+fn tool(name: &str) -> Command {
+    Command::new(env::var_os(name.to_uppercase()).unwrap_or(name.into()))
+}
+
+/// The standard output of a command that succeeds.
+fn output(command: &mut Command) -> Result<String, String> {
+    let program = command.get_program().display().to_string();
+    let ended = command.output().map_err(|error| format!("cannot run {program}: {error}"))?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
+    match text(&ended.stderr) {
+        _ if ended.status.success() => Ok(text(&ended.stdout)),
+        error if error.is_empty() => Err(format!("{program} failed with {}; see any error above", ended.status)),
+        error => Err(format!("\n{error}")),
+    }
+}
+
+/// The paths that Cargo's lines of JSON have under a key.
+fn paths_in(lines: &str, key: &str) -> Vec<PathBuf> {
+    let objects = lines.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    objects.filter_map(|object| object[key].as_str().map(PathBuf::from)).collect()
 }
 
 fn remove(directory: &Path) -> Result<(), String> {
@@ -131,7 +160,7 @@ fn find_profdata(rustup_tools: &Path, llvm: &str) -> Result<PathBuf, String> {
     };
     let mut found = "none".to_owned();
     for path in candidates {
-        let text = output(Command::new(&path).arg("--version").stderr(Stdio::null()), "").unwrap_or_default();
+        let text = output(Command::new(&path).arg("--version").stderr(Stdio::null())).unwrap_or_default();
         match llvm_version(&text) {
             Some(version) if version == llvm => return Ok(path),
             Some(version) => found = format!("that of LLVM {version} in `{}`", path.display()),

@@ -1,5 +1,6 @@
 //! The kinds of test executable, and how the verdict of each is read from its output and its exit code.
 
+use seedbed::existing_tests::{FAILED, PANICKED, TIMED_OUT};
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
@@ -74,12 +75,12 @@ pub enum Verdict {
 
 impl Verdict {
     fn failed() -> Verdict {
-        Verdict::Failed { kind: super::FAILED, description: "failed".to_owned() }
+        Verdict::Failed { kind: FAILED, description: "failed".to_owned() }
     }
 
     fn exited(code: i32) -> Verdict {
         let when = if code == 0 { " before it finished" } else { "" };
-        Verdict::Failed { kind: super::FAILED, description: format!("exited with code {code}{when}") }
+        Verdict::Failed { kind: FAILED, description: format!("exited with code {code}{when}") }
     }
 }
 
@@ -222,10 +223,10 @@ impl Judge for GoTesting {
 
         // `testing` reports a timeout by a panic, so the timeout is tested first.
         if code == GO_PANIC && self.has_timed_out {
-            return Verdict::Failed { kind: super::TIMED_OUT, description: "timed out".to_owned() };
+            return Verdict::Failed { kind: TIMED_OUT, description: "timed out".to_owned() };
         }
         if code == GO_PANIC && self.has_panicked {
-            return Verdict::Failed { kind: super::PANICKED, description: "panicked".to_owned() };
+            return Verdict::Failed { kind: PANICKED, description: "panicked".to_owned() };
         }
         // A `TestMain` may lose the result of its tests, and exit with 0.
         if any(GoState::Failed) {

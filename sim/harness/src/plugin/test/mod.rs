@@ -1,8 +1,7 @@
-//! Test executables: how their output is read, and how a run reports that a test has failed.
+//! What the tally and an explanation must know about existing tests: how a run reports that one has failed, the events
+//! that mark its parts, and which lines of output are its own.
 
 pub mod output;
-pub mod places;
-pub mod runner;
 pub mod suite;
 pub mod variables;
 

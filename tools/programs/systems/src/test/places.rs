@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use seedbed_core::programs::Places;
+use seedbed::host::Places;
 
 const PROJECT: &str = "{project}";
 const HOME: &str = "{home}";

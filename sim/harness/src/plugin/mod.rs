@@ -1,5 +1,7 @@
 //! The interface through which the commands reach the crate that runs programs.
 
+pub mod test;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,10 +11,10 @@ use seedbed_core::programs::{CodeMap, DynExecutable, RunningThread};
 use crate::scenario::{Draft, Plan};
 use crate::system::DynSystem;
 
-/// What `seedbed-programs` adds to the commands of `seedbed-tools`. Neither crate depends on the other, so a `dst` for
-/// native systems is built without the loader and the model of Linux.
+/// What the commands of `seedbed-tools` need to run programs. They do not depend on the crate that implements it, so a
+/// `dst` for native systems is built without the loader and the model of Linux.
 ///
-/// The only implementation is `seedbed_programs::Plugin`. The methods may change in any release.
+/// The only implementation is `seedbed_program_systems::Plugin`. The methods may change in any release.
 pub trait ProgramsPlugin: Sync {
     /// Returns the built-in systems as an empty scenario would declare them: with settings, but without executables.
     fn systems(&self) -> Vec<Box<dyn DynSystem>>;
@@ -23,6 +25,9 @@ pub trait ProgramsPlugin: Sync {
 
     /// Returns whether the workload of a run is the test suite of an application.
     fn has_suite(&self, plan: &Plan) -> bool;
+
+    /// Returns the names and values of the variables that a run takes from outside its scenario. `read` reads a file.
+    fn secrets(&self, plan: &Plan, read: &dyn Fn(&Path) -> io::Result<Vec<u8>>) -> Vec<(String, String)>;
 
     /// Returns the executable at a path of the host. Its name is that path.
     fn executable(&self, path: &Path) -> Arc<dyn DynExecutable>;

@@ -1,13 +1,15 @@
 //! `dst optimize`: builds a faster `dst` for a project, with profile-guided optimisation.
 
+mod build;
+
 use std::env;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 use clap::Args;
-use toolchains::build::GuidedBuild;
 
+use self::build::GuidedBuild;
 use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::text;
