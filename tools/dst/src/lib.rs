@@ -2,9 +2,9 @@
 //!
 //! # Building a `dst` for your own system
 //!
-//! The quickest way to start is `dst new system NAME`, which generates a complete crate of about 200 lines: a lock
-//! service with clients, an invariant, scenarios and a planted bug. The rest of this section explains how such a crate
-//! is put together.
+//! The quickest way to start is `dst new system NAME`, which generates a complete crate: a small replicated store
+//! with clients, checks, scenarios and a planted bug. The rest of this section explains how such a crate is put
+//! together.
 //!
 //! A system implements [`seedbed::System`]. A binary that passes the system to [`main()`] provides every `dst` command:
 //!
@@ -65,6 +65,7 @@
 //!
 //! | layer | directory | contents |
 //! |---|---|---|
+//! | 7 | `seam` | all that `seedbed-programs` sees of this crate |
 //! | 6 | `commands` | one module for each command, with its options; terminal output |
 //! | 5 | `report` | text, JSON, JUnit, Markdown, HTML pages and exports; independent of the terminal and of options |
 //! | 4 | `sweep` | sweeps on this host and on clusters, their results, and trends across commits |
@@ -73,12 +74,16 @@
 //! | 1 | `catalog` | systems, scenario files and executables |
 //! | 0 | `base` | exit codes, files and outputs, signals, text, the identity of the build |
 
+#![allow(missing_docs, reason = "`seam` makes internal types public, whose plain fields have no comments")]
+
 mod analysis;
 mod base;
 mod catalog;
 mod commands;
 mod exec;
 mod report;
+#[doc(hidden)]
+pub mod seam;
 mod sweep;
 
 use std::ffi::OsString;
@@ -90,10 +95,23 @@ pub use base::build::set_commit;
 pub use base::command_line::disable_alias;
 pub use base::exit::Exit;
 pub use catalog::presets::presets;
-pub use catalog::programs::{delegate_programs, plug_in};
+pub use catalog::programs::delegate_programs;
 pub use catalog::registry::set_omitted_systems;
 pub use commands::console::Console;
 pub use exec::worker::watchdog::set_shortest_hang;
+
+/// Lets this `dst` run unmodified programs. Call it before [`main()`]; only the first call has an effect.
+///
+/// ```no_run
+/// fn main() -> std::process::ExitCode {
+///     seedbed_tools::plug_in(&seedbed_programs::Plugin);
+///     seedbed_tools::main(Vec::new())
+/// }
+/// ```
+pub fn plug_in(programs: &'static impl seam::Plugin) {
+    catalog::programs::provide(programs.systems(), programs.codecs());
+    commands::kind::provide(programs.kinds());
+}
 
 /// Runs `dst` for the given systems, using the process's arguments and terminal, and returns the exit code.
 ///

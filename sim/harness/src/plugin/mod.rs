@@ -3,10 +3,9 @@
 pub mod test;
 
 use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 
-use seedbed_core::programs::{CodeMap, DynExecutable, RunningThread};
+use seedbed_core::programs::{CodeMap, RunningThread};
 
 use crate::scenario::{Draft, Plan};
 use crate::system::DynSystem;
@@ -28,18 +27,6 @@ pub trait ProgramsPlugin: Sync {
 
     /// Returns the names and values of the variables that a run takes from outside its scenario. `read` reads a file.
     fn secrets(&self, plan: &Plan, read: &dyn Fn(&Path) -> io::Result<Vec<u8>>) -> Vec<(String, String)>;
-
-    /// Returns the executable at a path of the host. Its name is that path.
-    fn executable(&self, path: &Path) -> Arc<dyn DynExecutable>;
-
-    /// Returns the object file with the counted atomic operations, which Rust programs are linked with.
-    fn atomics(&self) -> &'static [u8];
-
-    /// Returns the files and directories of the host that belong to the executable at an absolute path.
-    fn files_of(&self, executable: &Path) -> Vec<PathBuf>;
-
-    /// Returns the words of the `#!` line of a script, and nothing for any other file.
-    fn interpreter_of(&self, script: &Path) -> Vec<String>;
 
     /// Reads the symbols and the line tables of an executable.
     ///

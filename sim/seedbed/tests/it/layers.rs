@@ -1,4 +1,4 @@
-//! The directories of each part of `seedbed`, and of the built-in systems, import downwards only, and unsafe code
+//! The directories of each part of `seedbed`, and of `seedbed-programs`, import downwards only, and unsafe code
 //! and signal handlers stay in their places.
 //!
 //! The table in the `lib.rs` or `mod.rs` of a part defines its layers. A crate can import only what its manifest lists.
@@ -65,7 +65,7 @@ fn upward_below(root_file: &Path, edit: impl Fn(String) -> String) -> Vec<String
     let root = root_file.parent().unwrap();
     let layers = layers(root_file);
     let files = sources(root);
-    assert!(files.len() > 40);
+    assert!(files.len() > 20);
     let mut wrong = Vec::new();
     for path in files.iter().filter(|path| *path != root_file) {
         let file = path.strip_prefix(root).unwrap();
@@ -91,10 +91,20 @@ fn the_imports_of_the_built_in_systems_point_downwards() {
     let edit = |code: String| {
         code.replace("crate::violations", "violations")
             .replace("crate::codecs", "codecs")
+            .replace("crate::environment", "environment")
             .replace("crate::image", "image")
             .replace("crate::servers::", "crate::")
     };
     assert_eq!(upward_below(&source.join("servers/mod.rs"), edit), [""; 0]);
+}
+
+#[test]
+fn the_imports_of_the_kinds_of_test_point_downwards() {
+    let source = source_directory("../tools/programs");
+    assert_eq!(upward_below(&source.join("lib.rs"), |code| code), [""; 0]);
+    // The seeds implement a trait for the type of their kind.
+    let edit = |code: String| code.replace("super::Tests", "Tests").replace("crate::test::", "crate::");
+    assert_eq!(upward_below(&source.join("test/mod.rs"), edit), [""; 0]);
 }
 
 #[test]

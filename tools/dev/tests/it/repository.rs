@@ -47,7 +47,15 @@ const FIRST_COMMAND: [&str; 3] = ["--package=seedbed-dst", "--edges=no-dev", "--
 fn the_first_command_compiles_no_crate_for_programs() {
     assert!(read(".cargo/config.toml").contains("dst = \"run --package seedbed-dst --no-default-features --\""));
     let later = &compiled(&WITH_PROGRAMS) - &compiled(&FIRST_COMMAND);
-    for name in ["seedbed-loader ", "seedbed-linux ", "seedbed-programs ", "iced-x86 ", "loona-hpack ", "prost "] {
+    for name in [
+        "seedbed-loader ",
+        "seedbed-linux ",
+        "seedbed-toolchains ",
+        "seedbed-program",
+        "iced-x86 ",
+        "loona-hpack ",
+        "prost ",
+    ] {
         assert!(later.iter().any(|library| library.starts_with(name)), "{name}");
     }
 }

@@ -10,7 +10,7 @@ use crate::base::text::count;
 
 /// The sums of the runs whose scenarios have `enumerate` in `[crash_states]`.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct CrashStates {
+pub struct CrashStates {
     opened: u64,
     points: u64,
     /// The runs that have examined crash states.

@@ -5,7 +5,7 @@ use seedbed::ProgramsReport;
 use crate::base::text::count;
 
 /// A line for each, such as `knob store.snapshot-after = 7`.
-pub(crate) fn knobs_and_failpoints(report: &ProgramsReport) -> Vec<String> {
+pub fn knobs_and_failpoints(report: &ProgramsReport) -> Vec<String> {
     let knobs = report.knobs.iter().map(|(name, value)| format!("knob {name} = {value}"));
     let failpoints = report
         .failpoints

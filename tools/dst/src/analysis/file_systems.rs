@@ -65,7 +65,7 @@ impl Suspect {
 
 /// The results of the reruns.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct FileSystems {
+pub struct FileSystems {
     /// The number of trials that were made. A model that has not shown the failure has had all of them.
     pub runs: u64,
     /// The number of seeds among these trials.
@@ -78,7 +78,7 @@ pub(crate) struct FileSystems {
 
 /// The reruns under one model.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Reruns {
+pub struct Reruns {
     pub model: FileSystem,
     /// The runs with the same failure.
     pub failed: u64,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// Percentiles within one percent, and the exact maximum. All are zero without samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Percentiles<T> {
+pub struct Percentiles<T> {
     /// How many values there are.
     pub count: u64,
     /// The median.
@@ -33,7 +33,7 @@ impl<T> Percentiles<T> {
 
 /// The metrics of one run, or of several. This is a stable interface: fields may be added, but are never renamed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Figures {
+pub struct Figures {
     /// Consistency latency, or `None` if the system does not define it.
     pub consistency: Option<Consistency>,
     /// Recovery time, by the kinds of fault that were active when an outage began.
@@ -52,7 +52,7 @@ pub(crate) struct Figures {
 
 /// Consistency latency.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Consistency {
+pub struct Consistency {
     /// The latencies in virtual nanoseconds. An operation that never became visible everywhere counts with its age.
     pub latency_ns: Percentiles<u64>,
     /// The number of operations that were not visible everywhere by the end of their run.
@@ -64,7 +64,7 @@ pub(crate) struct Consistency {
 
 /// Recovery time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Recovered {
+pub struct Recovered {
     /// The lengths of the outages in virtual nanoseconds. One that did not end counts with its age.
     pub time_ns: Percentiles<u64>,
     /// The number of outages that had not ended by the end of their run.
@@ -76,7 +76,7 @@ pub(crate) struct Recovered {
 
 /// Load balance.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Balance {
+pub struct Balance {
     /// The unit of work: `messages`, or the names of events.
     pub work: String,
     /// The work of the busiest node, divided by the mean.

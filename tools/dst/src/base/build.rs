@@ -34,7 +34,7 @@ pub fn set_commit(commit: &'static str) {
 
 /// The identity of a build. Two programs with the same identity behave identically for the same seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Build {
+pub struct Build {
     /// The argument of [`set_commit`], or `unknown`.
     pub commit: String,
     /// A hash of the running executable, as 32 hexadecimal digits.
@@ -89,7 +89,7 @@ impl Build {
 
 /// The place of a build in the history of its repository.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Revision {
+pub struct Revision {
     /// The commit, with `-dirty` appended if there were uncommitted changes, or `unknown`.
     pub commit: String,
     /// When it was committed, in seconds since 1970, if git knows.

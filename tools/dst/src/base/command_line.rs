@@ -28,10 +28,10 @@ pub fn disable_alias() {
 }
 
 /// How the user starts this program, for hints such as `format!("{DST} list")`.
-pub(crate) const DST: Program = Program;
+pub const DST: Program = Program;
 
 /// The type of [`DST`].
-pub(crate) struct Program;
+pub struct Program;
 
 impl Program {
     /// `dst` if this program is the one in `PATH`, and otherwise Cargo's alias or, if there is none, its path.
@@ -60,7 +60,7 @@ impl Display for Program {
 /// A command of `dst`. It is displayed, and written to JSON, as one line for a shell.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(remote = "Self")]
-pub(crate) struct CommandLine {
+pub struct CommandLine {
     /// The names and values of the variables that precede it.
     variables: Vec<(String, String)>,
     /// The executable, if it is not this one.
@@ -71,7 +71,7 @@ pub(crate) struct CommandLine {
 
 impl CommandLine {
     /// A subcommand that is applied to a file or a directory.
-    pub(crate) fn new(subcommand: &str, path: impl AsRef<Path>) -> CommandLine {
+    pub fn new(subcommand: &str, path: impl AsRef<Path>) -> CommandLine {
         let path = path.as_ref().to_string_lossy();
         // Otherwise it would be taken for a flag.
         let path = if path.starts_with('-') { format!("./{path}") } else { path.into_owned() };
@@ -79,7 +79,7 @@ impl CommandLine {
     }
 
     /// Adds a flag without a value, or another argument.
-    pub(crate) fn word(mut self, word: impl Display) -> CommandLine {
+    pub fn word(mut self, word: impl Display) -> CommandLine {
         self.words.push(word.to_string());
         self
     }
@@ -117,7 +117,7 @@ impl CommandLine {
     }
 
     /// Applies another subcommand to the same arguments, such as `explain` to those of a replay.
-    pub(crate) fn with_subcommand(&self, subcommand: &str) -> CommandLine {
+    pub fn with_subcommand(&self, subcommand: &str) -> CommandLine {
         CommandLine { subcommand: subcommand.to_owned(), ..self.clone() }
     }
 

@@ -63,7 +63,7 @@ impl From<Exit> for ExitCode {
 
 /// An input that does not exist or is invalid.
 #[derive(Debug)]
-pub(crate) struct BadInput {
+pub struct BadInput {
     /// The problem, in one line.
     pub title: String,
     /// The remedy.
@@ -72,11 +72,11 @@ pub(crate) struct BadInput {
 
 /// Invalid scenario files.
 #[derive(Debug)]
-pub(crate) struct BadScenarios(pub Vec<ScenarioError>);
+pub struct BadScenarios(pub Vec<ScenarioError>);
 
 impl BadInput {
     /// An error with help.
-    pub(crate) fn error(title: impl Into<String>, help: impl Into<Lines>) -> anyhow::Error {
+    pub fn error(title: impl Into<String>, help: impl Into<Lines>) -> anyhow::Error {
         BadInput { title: title.into(), help: help.into() }.into()
     }
 }

@@ -52,7 +52,7 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// As [`read`], for text that the user may have saved with any editor.
-pub(crate) fn read_text(path: &Path) -> io::Result<String> {
+pub fn read_text(path: &Path) -> io::Result<String> {
     Ok(text_file::decode(&read(path)?)?)
 }
 
@@ -73,12 +73,12 @@ pub(crate) fn read_stream(stream: impl Read) -> io::Result<Vec<u8>> {
 }
 
 /// Whether the name of a file ends in an extension, in any case.
-pub(crate) fn has_extension(file: &Path, extension: &str) -> bool {
+pub fn has_extension(file: &Path, extension: &str) -> bool {
     file.extension().is_some_and(|found| found.eq_ignore_ascii_case(extension))
 }
 
 /// The directory that a file is in.
-pub(crate) fn directory(file: &Path) -> &Path {
+pub fn directory(file: &Path) -> &Path {
     file.parent().filter(|directory| !directory.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 

@@ -10,7 +10,7 @@ use super::command_line::CommandLine;
 /// Lines of prose and commands, which are joined with `+`. A terminal wraps the prose, but never a command, since that
 /// must work when it is pasted. A file gets the lines as they are.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Lines {
+pub struct Lines {
     text: String,
     /// The bytes of each command, in ascending order.
     commands: Vec<Range<usize>>,

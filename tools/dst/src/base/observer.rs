@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 /// Receives the messages that a command shows while it works: the output of runs, and the progress of searches.
-pub(crate) trait Observer: Send + Sync {
+pub trait Observer: Send + Sync {
     /// Shows `text`, which consists of whole lines.
     fn say(&self, text: &str);
 
@@ -12,7 +12,7 @@ pub(crate) trait Observer: Send + Sync {
 }
 
 /// The progress of one search.
-pub(crate) trait Progress {
+pub trait Progress {
     /// Counts finished runs.
     fn made(&mut self, runs: u64);
 

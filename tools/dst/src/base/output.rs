@@ -19,7 +19,7 @@ use crate::base::files;
 
 /// A kind of output file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
     Junit,
     Markdown,
     /// The code coverage of a sweep.
@@ -75,7 +75,7 @@ impl Kind {
     }
 
     /// Whether a regular file is an output of this kind that has not been edited since it was written.
-    pub(crate) fn is_unedited(self, path: &Path) -> io::Result<bool> {
+    pub fn is_unedited(self, path: &Path) -> io::Result<bool> {
         for mark in self.mark().into_iter().chain(self.former_mark()) {
             if mark.ends(path)? {
                 return Ok(true);
@@ -126,7 +126,7 @@ impl Mark {
 
 /// A file that will be written later.
 #[derive(Clone, Debug)]
-pub(crate) struct Destination {
+pub struct Destination {
     path: PathBuf,
     kind: Kind,
     /// The value of `--force`; `None` if the command has no such flag.
@@ -139,7 +139,7 @@ impl Destination {
     /// # Errors
     ///
     /// [`BadInput`] if the file cannot be written, or exists and may not be replaced.
-    pub(crate) fn check(path: &Path, kind: Kind) -> Result<Destination> {
+    pub fn check(path: &Path, kind: Kind) -> Result<Destination> {
         Destination { path: path.to_owned(), kind, force: None }.checked()
     }
 
@@ -201,7 +201,7 @@ impl Destination {
     /// # Errors
     ///
     /// If the file can no longer be written, or a file that may not be replaced has appeared since the check.
-    pub(crate) fn write(&self, content: impl Into<Vec<u8>>) -> Result<()> {
+    pub fn write(&self, content: impl Into<Vec<u8>>) -> Result<()> {
         let content = self.kind.marked(content);
         self.stream(&|file| file.write_all(&content))
     }
@@ -238,7 +238,7 @@ pub(crate) fn check_distinct<'a>(outputs: impl IntoIterator<Item = &'a Destinati
 /// # Errors
 ///
 /// [`BadInput`] if they cannot.
-pub(crate) fn prepare_directory(directory: &Path) -> Result<()> {
+pub fn prepare_directory(directory: &Path) -> Result<()> {
     fs::create_dir_all(directory).and_then(|()| probe(directory)).map_err(|error| {
         let title = format!("cannot write to the directory `{}`: {error}", directory.display());
         BadInput::error(title, "use a directory that you can write to, or a path where one can be created")

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// Seeds in ascending order. The *position* of a seed is the number of those before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Stored", into = "Stored")]
-pub(crate) struct SeedSet {
+pub struct SeedSet {
     /// None is empty, and each begins beyond the end of the one before it.
     ranges: Vec<Range<u64>>,
 }
@@ -55,15 +55,15 @@ impl SeedSet {
         self.ranges.iter().cloned()
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = u64> {
+    pub fn iter(&self) -> impl Iterator<Item = u64> {
         self.ranges().flatten()
     }
 
-    pub(crate) fn len(&self) -> u64 {
+    pub fn len(&self) -> u64 {
         self.ranges().map(|range| range.end - range.start).sum()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.ranges.is_empty()
     }
 
@@ -77,7 +77,7 @@ impl SeedSet {
     }
 
     /// The seed at a position.
-    pub(crate) fn nth(&self, mut position: u64) -> Option<u64> {
+    pub fn nth(&self, mut position: u64) -> Option<u64> {
         for Range { start, end } in self.ranges() {
             if position < end - start {
                 return Some(start + position);
@@ -94,13 +94,13 @@ impl SeedSet {
     }
 
     /// The seeds at these positions, as far as there are any.
-    pub(crate) fn slice(&self, positions: Range<u64>) -> SeedSet {
+    pub fn slice(&self, positions: Range<u64>) -> SeedSet {
         let [start, end] = [positions.start, positions.end].map(|position| self.nth(position).unwrap_or(u64::MAX));
         SeedSet::of(self.ranges().map(|range| range.start.max(start)..range.end.min(end)))
     }
 
     /// These seeds and all that follow the last, for a search that needs more than were asked for.
-    pub(crate) fn continued(&self) -> SeedSet {
+    pub fn continued(&self) -> SeedSet {
         SeedSet::of(self.ranges().chain(std::iter::once(self.bounds().end..u64::MAX)))
     }
 }

@@ -37,7 +37,7 @@ impl CtrlC {
 
 /// A request to stop, which is shared among threads.
 #[derive(Default)]
-pub(crate) struct Stop {
+pub struct Stop {
     /// Set by the signal handlers.
     interrupted: Arc<AtomicBool>,
     /// When [`Stop::drops_runs`] first saw the interruption, which is the start of the [`GRACE`] period.
@@ -74,7 +74,7 @@ impl Stop {
     }
 
     /// Whether a signal has arrived, after which no new run begins.
-    pub(crate) fn is_interrupted(&self) -> bool {
+    pub fn is_interrupted(&self) -> bool {
         self.interrupted.load(Ordering::Relaxed)
     }
 
@@ -88,7 +88,7 @@ impl Stop {
     }
 
     /// A fresh `Stop` for the remaining work, which reacts only to the next signal.
-    pub(crate) fn renewed(&self) -> Stop {
+    pub fn renewed(&self) -> Stop {
         let interrupted = if self.is_interrupted() { Arc::default() } else { self.interrupted.clone() };
         Stop { interrupted, ..Stop::default() }
     }

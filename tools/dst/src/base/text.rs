@@ -1,6 +1,6 @@
 //! Small pieces of text that several commands print.
 
-pub(crate) use seedbed::trace::escape::for_shell as quoted;
+pub use seedbed::trace::escape::for_shell as quoted;
 
 /// The maximum width of a block of text. Files always use it, and a terminal does unless it is narrower.
 pub(crate) const WIDTH: usize = 110;
@@ -9,7 +9,7 @@ pub(crate) const WIDTH: usize = 110;
 pub(crate) const EXCERPT_BYTES: usize = 4 << 10;
 
 /// Formats a duration in nanoseconds with three significant digits: `1.23ms`, `45.6s`.
-pub(crate) fn short(ns: u64) -> String {
+pub fn short(ns: u64) -> String {
     seedbed::Time::from_nanos(ns).rounded()
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn clipped(bytes: usize, text: &str) -> String {
 }
 
 /// Shortens a signature to one line. It may contain text of any length from the code under test.
-pub(crate) fn signature(signature: &str) -> String {
+pub fn signature(signature: &str) -> String {
     clipped(300, signature).replace(['\n', '\r'], " ")
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn indented(text: &str) -> String {
 }
 
 /// `1 run`, `2 runs`, `2 entries`.
-pub(crate) fn count(n: u64, one: &str) -> String {
+pub fn count(n: u64, one: &str) -> String {
     format!("{n} {}", noun_for(n, one))
 }
 

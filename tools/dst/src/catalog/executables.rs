@@ -20,7 +20,7 @@ pub(crate) const SUPPORTED_HOSTS: &str = "see \"Supported hosts\" in the book";
 
 /// One build of an executable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Built {
+pub struct Built {
     pub path: PathBuf,
     /// As [`hash_of`].
     pub hash: String,
@@ -114,7 +114,7 @@ pub(crate) fn help_to_install(system: &Description) -> Option<String> {
 /// # Errors
 ///
 /// If one cannot be read.
-pub(crate) fn identify(paths: BTreeMap<String, PathBuf>) -> Result<BTreeMap<String, Built>> {
+pub fn identify(paths: BTreeMap<String, PathBuf>) -> Result<BTreeMap<String, Built>> {
     let identify = |(name, path): (String, PathBuf)| {
         let hash = hash_of(&path).with_context(|| format!("cannot read `{}`", path.display()))?;
         Ok((name, Built { path, hash }))

@@ -7,7 +7,6 @@
 //! | `settings` | the parameters of a system, and the arguments of its workloads and actions |
 //! | `presets` | the embedded scenarios that others can extend |
 //! | `scenarios` | finds, loads and validates scenario files |
-//! | `test_expectations` | the known failures of tests, in the file `dst-test.toml` |
 //! | `programs` | the built-in systems and the layer that runs programs, which a build may lack |
 //! | `executables` | the current builds of the programs that systems run |
 //! | `hash` | identifies the contents of a file |
@@ -16,16 +15,15 @@
 //! | `spin_loops` | the loops in programs that are known to need a breakpoint |
 //! | `shard_inputs` | the copies that the shards of a sweep run on a cluster |
 
-pub(crate) mod executables;
+pub mod executables;
 pub(crate) mod hash;
 pub(crate) mod inputs;
 pub(crate) mod own_crate;
-pub(crate) mod presets;
+pub mod presets;
 pub(crate) mod programs;
 pub(crate) mod registry;
 pub(crate) mod saved;
-pub(crate) mod scenarios;
+pub mod scenarios;
 pub(crate) mod settings;
 pub(crate) mod shard_inputs;
 pub(crate) mod spin_loops;
-pub(crate) mod test_expectations;

@@ -1,6 +1,6 @@
 //! Connects the commands to `seedbed-programs`, the crate that runs unmodified programs.
 //!
-//! That crate is optional, because native systems do not need it. An executable either links it and calls [`plug_in`],
+//! That crate is optional, because native systems do not need it. An executable either links it and calls [`plug_in`](crate::plug_in),
 //! or calls [`delegate_programs`] to pass such commands to another `dst`. If it does neither, they fail with an error.
 
 use std::env;
@@ -40,19 +40,12 @@ static PROVIDER: OnceLock<Provider> = OnceLock::new();
 /// The original standard output, if this process exists only for one command, and so may be replaced.
 static STDOUT: OnceLock<File> = OnceLock::new();
 
-/// Lets this `dst` run unmodified programs. Call it before [`main`](crate::main); only the first call has an effect.
-///
-/// ```no_run
-/// fn main() -> std::process::ExitCode {
-///     seedbed_tools::plug_in(&seedbed_programs::Plugin);
-///     seedbed_tools::main(Vec::new())
-/// }
-/// ```
-pub fn plug_in(programs: &'static (impl ProgramsPlugin + AsRef<dyn Codecs>)) {
-    PROVIDER.get_or_init(|| Provider::Plugin(programs, programs.as_ref()));
+/// Makes the built-in systems and their decoders known. Only the first call has an effect.
+pub(crate) fn provide(systems: &'static dyn ProgramsPlugin, codecs: &'static dyn Codecs) {
+    PROVIDER.get_or_init(|| Provider::Plugin(systems, codecs));
 }
 
-/// Leaves unmodified programs to another `dst`, as an alternative to [`plug_in`].
+/// Leaves unmodified programs to another `dst`, as an alternative to [`plug_in`](crate::plug_in).
 ///
 /// When a command of [`main`](crate::main) first needs programs, it calls `build`, which returns the path of that
 /// executable. The executable then replaces this process, and gets the same arguments. An error of `build` is shown to
@@ -144,7 +137,7 @@ mod tests {
 
     #[test]
     fn a_build_without_programs_knows_the_names_of_the_built_in_systems() {
-        let names = Vec::from_iter(seedbed_programs::Plugin.systems().iter().map(|system| system.description().name));
+        let names = Vec::from_iter(program_systems::Plugin.systems().iter().map(|system| system.description().name));
         assert_eq!(names, SYSTEMS);
     }
 }

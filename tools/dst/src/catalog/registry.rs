@@ -43,14 +43,14 @@ pub(crate) fn help_for_omitted(name: &str) -> Option<String> {
 }
 
 /// All systems with their descriptions.
-pub(crate) struct Registry<'a> {
+pub struct Registry<'a> {
     entries: Vec<Entry<'a>>,
     /// A cache of the systems that scenario files have declared. The key is the text of the file's `[system]` table.
     declared: Mutex<BTreeMap<String, &'static Entry<'static>>>,
 }
 
 /// One system.
-pub(crate) struct Entry<'a> {
+pub struct Entry<'a> {
     /// The system.
     pub system: &'a dyn DynSystem,
     /// The system's roles, workloads, events and so on.
@@ -78,7 +78,7 @@ impl<'a> Registry<'a> {
 
     /// The system of a scenario. If the file adds declarations to a registered system, or names a built-in system, the
     /// entry is created for that file, and shared with all files that have the same `[system]` table.
-    pub(crate) fn of(&self, draft: &Draft) -> Option<&Entry<'a>> {
+    pub fn of(&self, draft: &Draft) -> Option<&Entry<'a>> {
         let (name, _) = draft.system()?;
         let system = match self.get(&name) {
             Some(entry) => match entry.system.declared_by(draft.source().text()) {
@@ -210,7 +210,7 @@ mod tests {
 
     #[test]
     fn a_program_without_native_systems_knows_the_mutations() {
-        programs::plug_in(&seedbed_programs::Plugin);
+        programs::provide(&program_systems::Plugin, &program_systems::Libraries);
         let names: Vec<String> = Mutation::ALL.iter().map(|mutation| mutation.name().to_owned()).collect();
         Registry::new(&[]).check_planted(&names).unwrap();
         assert!(Registry::new(&[]).check_planted(&["world.unknown".to_owned()]).is_err());

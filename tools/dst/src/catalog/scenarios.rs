@@ -56,7 +56,7 @@ pub(crate) fn has_directory(system: &str) -> bool {
 
 /// A scenario that can be run.
 #[derive(Clone)]
-pub(crate) struct Loaded<'a> {
+pub struct Loaded<'a> {
     /// The file.
     pub scenario: Scenario,
     /// The system under test.
@@ -84,7 +84,7 @@ impl Loaded<'_> {
     }
 
     /// The `[replay]` table, if the file is a frozen run.
-    pub(crate) fn frozen(&self) -> Option<&Replay> {
+    pub fn frozen(&self) -> Option<&Replay> {
         self.replay.as_ref().filter(|replay| replay.frozen.is_some())
     }
 
@@ -94,7 +94,7 @@ impl Loaded<'_> {
     }
 
     /// The `[replay]` table, if the file is a regression scenario.
-    pub(crate) fn regression(&self) -> Option<&Replay> {
+    pub fn regression(&self) -> Option<&Replay> {
         self.replay.as_ref().filter(|replay| replay.is_regression())
     }
 
@@ -163,7 +163,7 @@ fn help_if_none() -> String {
 /// # Errors
 ///
 /// If the corpus cannot be read.
-pub(crate) fn regressions() -> Result<Vec<(PathBuf, String)>> {
+pub fn regressions() -> Result<Vec<(PathBuf, String)>> {
     let corpus = Path::new(Replay::CORPUS);
     let mut files = BTreeSet::new();
     if corpus.is_dir() {
@@ -236,7 +236,7 @@ pub(crate) fn load<'a>(paths: &[PathBuf], registry: &'a Registry<'_>) -> Result<
 /// # Errors
 ///
 /// All errors of the file.
-pub(crate) fn load_one<'a>(path: &Path, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
+pub fn load_one<'a>(path: &Path, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
     load_draft(&Draft::load(path, presets()), registry)
 }
 
@@ -252,7 +252,7 @@ pub(crate) fn load_as<'a>(path: &Path, system: &str, registry: &'a Registry<'_>)
 }
 
 /// As [`load_one`], for a text that has been read.
-pub(crate) fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
+pub fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
     let Examined { entry, scenario, findings } = examine_draft(draft, registry, seedbed::scenario::examine_to_run);
     if findings.has_errors() {
         return Err(findings);
@@ -264,7 +264,7 @@ pub(crate) fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Resul
 
 /// Loads a text that was derived from a loaded scenario, and does not compare it with its system again. A frozen run
 /// may have bounds on the counters of faults that it has lost, which would be errors in any other file.
-pub(crate) fn load_derived<'a>(draft: &Draft, from: Loaded<'a>) -> Result<Loaded<'a>, ScenarioError> {
+pub fn load_derived<'a>(draft: &Draft, from: Loaded<'a>) -> Result<Loaded<'a>, ScenarioError> {
     assemble(Scenario::of(draft)?, from.entry, from.warnings)
 }
 
@@ -433,7 +433,7 @@ mod tests {
 
     #[test]
     fn a_missing_command_or_mount_is_one_error_that_names_the_packages() {
-        programs::plug_in(&seedbed_programs::Plugin);
+        programs::provide(&program_systems::Plugin, &program_systems::Libraries);
         let draft = Draft::new(Source::new("s.toml", "[system]\nname = \"programs\"\n"));
         let mut system = Registry::new(&[]).of(&draft).unwrap().description.clone();
         system.packages = vec!["one".to_owned(), "two".to_owned()];
@@ -444,7 +444,7 @@ mod tests {
             [(None, "cannot mount `/no/such/directory`"), (Some("no-such-command"), "no-such-command")]
         {
             if let Some(command) = command {
-                system.executables.push(Arc::new(seedbed_programs::program::Executable::installed(command)));
+                system.executables.push(Arc::new(program_systems::program::Executable::installed(command)));
             }
             let error = ScenarioError::new(draft.source().clone(), check_host(&draft, &system)).to_string();
             assert!(error.contains(title), "{error}");

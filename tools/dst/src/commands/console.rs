@@ -138,7 +138,7 @@ impl Console {
     }
 
     /// The width for paragraphs and lists on stdout.
-    pub(crate) fn width(&self) -> usize {
+    pub fn width(&self) -> usize {
         self.out_columns.map_or(WIDTH, |columns| columns.min(WIDTH))
     }
 
@@ -156,7 +156,7 @@ impl Console {
     /// # Errors
     ///
     /// If the text cannot be written, except to a closed pipe.
-    pub(crate) fn print_unwrapped(&self, text: &str) -> Result<()> {
+    pub fn print_unwrapped(&self, text: &str) -> Result<()> {
         ignore_closed_pipe(self.with_bar_hidden(|| write(&self.out, text)))
     }
 
@@ -180,7 +180,7 @@ impl Console {
     }
 
     /// Writes to stderr. Errors are ignored, because there is nowhere left to report them.
-    pub(crate) fn say(&self, text: impl Into<Lines>) {
+    pub fn say(&self, text: impl Into<Lines>) {
         let _ = self.with_bar_hidden(|| write(&self.err, &fit(&text.into(), self.err_columns)));
     }
 

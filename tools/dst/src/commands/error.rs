@@ -14,7 +14,7 @@ pub(crate) fn print(error: &anyhow::Error, console: &Console) -> Exit {
 }
 
 /// The text of an error, with colours, and its exit code.
-pub(crate) fn describe(error: &anyhow::Error, columns: Option<usize>) -> (Lines, Exit) {
+pub fn describe(error: &anyhow::Error, columns: Option<usize>) -> (Lines, Exit) {
     if let Some(usage) = error.downcast_ref::<clap::Error>() {
         (usage.render().ansi().to_string().into(), Exit::BadInput)
     } else if let Some(BadScenarios(errors)) = error.downcast_ref() {

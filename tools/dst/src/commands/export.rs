@@ -12,10 +12,10 @@ use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output::{self, Destination, Kind};
 use crate::base::text;
-use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{LimitFlags, RunArgs};
+use crate::commands::kind;
 use crate::commands::origin::Origin;
 use crate::exec::batch::Batch;
 use crate::exec::spool::{Needs, Spool};
@@ -122,8 +122,8 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
             .as_deref()
             .ok_or_else(|| BadInput::error("the run did not finish, so it has no history", help))?;
         let mut lines = check::jepsen::renumbered(history);
-        if run.report.system == programs::MAELSTROM {
-            lines.iter_mut().for_each(history::name_model_as_maelstrom);
+        for kind in kind::all() {
+            lines.iter_mut().for_each(|line| kind.adapt_export(&run.report.system, line));
         }
         let appendix = history::Appendix::new(&run.report, run.of_clients);
         let text = history::serialize(&lines, appendix, file.path());

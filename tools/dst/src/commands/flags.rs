@@ -43,7 +43,7 @@ pub(crate) struct CurrentBuild {
 
 /// `--planted`
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Planted {
+pub struct Planted {
     /// Enable a planted bug (listed by `cargo dst list SYSTEM`) or a mutation (listed by `cargo dst list`)
     #[arg(id = "planted", long = "planted", value_name = "NAME")]
     pub names: Vec<String>,
@@ -59,7 +59,7 @@ pub(crate) struct NoPlanted {
 
 /// The flags of a command that makes many runs.
 #[derive(Debug, Args)]
-pub(crate) struct Parallel {
+pub struct Parallel {
     /// How many runs to execute in parallel; results are not affected [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
@@ -69,7 +69,7 @@ pub(crate) struct Parallel {
 
 impl Parallel {
     /// The batch that these flags ask for.
-    pub(crate) fn batch(&self, workers: Workers, console: &Console) -> Batch {
+    pub fn batch(&self, workers: Workers, console: &Console) -> Batch {
         let batch = Batch::new(workers, self.limits.get(), Arc::new(console.clone()));
         Batch { jobs: self.jobs.map_or(batch.jobs, usize::from), ..batch }
     }
@@ -77,7 +77,7 @@ impl Parallel {
 
 /// The limits of a run.
 #[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct LimitFlags {
+pub struct LimitFlags {
     /// Stop a run after this much CPU time. The run counts as `unknown` if it was still making progress, and otherwise
     /// as a hang [default: 60s]
     #[arg(long, value_name = "DURATION", value_parser = timeout)]
@@ -90,7 +90,7 @@ pub(crate) struct LimitFlags {
 
 impl LimitFlags {
     /// The limits that these flags ask for.
-    pub(crate) fn get(self) -> Limits {
+    pub fn get(self) -> Limits {
         Limits { timeout: self.timeout, memory: self.memory }
     }
 }
@@ -120,12 +120,12 @@ pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
 }
 
 /// Parses a duration, such as `2s`.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, String> {
     text.parse::<Time>().map(Time::duration)
 }
 
 /// The minimums that a sweep enforces, with or without `--strict`.
-pub(crate) fn minimums(strict: bool) -> Minimums {
+pub fn minimums(strict: bool) -> Minimums {
     if strict { Minimums::All } else { Minimums::WithEnoughRuns }
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn named<T: Copy + Send + Sync>(
 /// # Errors
 ///
 /// If the label does not have that many seeds.
-pub(crate) fn seeds_of_label(seeds: Option<SeedSet>, label: Option<&str>) -> anyhow::Result<Option<SeedSet>> {
+pub fn seeds_of_label(seeds: Option<SeedSet>, label: Option<&str>) -> anyhow::Result<Option<SeedSet>> {
     let (Some(relative), Some(label)) = (&seeds, label) else { return Ok(seeds) };
     if relative.bounds().end > SEEDS_PER_LABEL {
         let title = format!("expected at most {SEEDS_PER_LABEL} seeds with --label, found {relative}");

@@ -1,41 +1,40 @@
 //! The command line. Each command is one module, with its flags and its help.
 //!
 //! The commands share `flags` and `reports`; `origin`, which finds the run that the arguments name; and the
-//! terminal: `console`, `wrap`, `progress`, `error`.
+//! terminal: `console`, `wrap`, `progress`, `error`. Through `kind` and `import`, the kinds of test for programs add
+//! their own commands and importers.
 
 mod check;
 mod check_history;
 mod compare;
 mod completions;
 pub(crate) mod console;
-mod error;
+pub mod error;
 mod explain;
 mod export;
-mod flags;
+pub mod flags;
 mod help;
+pub(crate) mod import;
+pub(crate) mod kind;
 mod list;
-mod maelstrom;
 mod man;
 mod new;
 mod optimize;
 mod origin;
-mod progress;
+pub(crate) mod progress;
 mod replay;
-mod reports;
+pub mod reports;
 mod retest;
 mod schema;
 mod shrink;
-#[cfg(test)]
-mod surface;
-mod sweep;
-mod test;
+pub mod sweep;
 mod wrap;
 
 use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use anyhow::{Result, anyhow};
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use seedbed::DynSystem;
 
 use crate::base::command_line::{self, DST};
@@ -65,9 +64,9 @@ enum Command {
     /// Run scenarios with many seeds, and report the bugs found
     Sweep(Box<sweep::SweepArgs>),
     /// Run Rust or Go tests, including cluster tests, in the simulator with many seeds
-    Test(Box<test::TestArgs>),
+    Test,
     /// Test a node written for Jepsen's Maelstrom, using Maelstrom's options
-    Maelstrom(Box<maelstrom::MaelstromArgs>),
+    Maelstrom,
     /// Reproduce a run from its seed, and print the faults or the trace
     Replay(replay::ReplayArgs),
     /// Reduce a failing run to a minimal scenario
@@ -107,16 +106,40 @@ enum Command {
     Worker,
 }
 
+/// The commands whose flags and code come with a [kind of test](kind).
+const OF_KINDS: [&str; 2] = ["test", "maelstrom"];
+
 /// The commands, as the help groups them.
-const GROUPS: [(&str, &[&str]); 3] = [
+pub const GROUPS: [(&str, &[&str]); 3] = [
     ("Find bugs", &["sweep", "test", "merge", "optimize", "compare", "maelstrom", "check-history"]),
     ("Understand and fix a failure", &["replay", "shrink", "explain", "export", "retest"]),
     ("Write scenarios and systems", &["list", "new", "check"]),
 ];
 
+/// All commands with their flags.
+pub fn definition() -> clap::Command {
+    Cli::command().mut_subcommands(|command| match (kind::command(command.get_name()), command.get_about().cloned()) {
+        (Some(own), Some(about)) => (own.define)(command).about(about).long_about(None),
+        _ => command,
+    })
+}
+
+/// Lets a kind of test see the arguments of its command first. A build without the kind hands the command over, even
+/// if only its help is wanted.
+fn prepare_for_kind(args: &mut [OsString]) -> Result<()> {
+    let (name, flags) = match args {
+        [_, help, name] if help == "help" => (name, &mut [][..]),
+        [_, name, flags @ ..] => (name, flags),
+        _ => return Ok(()),
+    };
+    let Some(name) = OF_KINDS.into_iter().find(|known| name == known) else { return Ok(()) };
+    programs::require(&format!("`dst {name}`"))?;
+    kind::command(name).map_or(Ok(()), |own| (own.respell)(flags))
+}
+
 /// Parses the arguments. clap has no groups of commands, so the help gets them from a template.
-fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
-    let cli = Cli::command().bin_name(DST.as_str());
+fn parse(args: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let cli = definition().bin_name(DST.as_str());
     let header = cli.get_styles().get_header();
     let literal = cli.get_styles().get_literal();
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
@@ -129,7 +152,7 @@ fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
         }
     }
     template += &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}");
-    Cli::from_arg_matches(&cli.help_template(template).try_get_matches_from(args)?)
+    cli.help_template(template).try_get_matches_from(args)
 }
 
 const EXAMPLES: &str = "\
@@ -191,10 +214,7 @@ pub(crate) fn run(
     console: &Console,
     workers: Workers,
 ) -> Exit {
-    if let [_, command, flags @ ..] = &mut args[..]
-        && command == "test"
-        && let Err(error) = test::respell(flags)
-    {
+    if let Err(error) = prepare_for_kind(&mut args) {
         return error::print(&error, console);
     }
 
@@ -204,7 +224,7 @@ pub(crate) fn run(
         Err(error) if error.use_stderr() => Err(error.into()),
         Err(help) => help::print(&help, console).map(|()| Exit::Passed),
         // `describe` or `build` of a system may panic. The panic's message is printed by then.
-        Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
+        Ok(matches) => catch_unwind(AssertUnwindSafe(|| dispatch(&matches, systems, console, workers)))
             .unwrap_or_else(|_| Err(anyhow!("a panic occurred outside of any run; see its message above"))),
     };
     report_changes(console);
@@ -222,7 +242,8 @@ fn report_changes(console: &Console) {
     }
 }
 
-fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Result<Exit> {
+fn dispatch(matches: &ArgMatches, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Result<Exit> {
+    let Cli { command } = Cli::from_arg_matches(matches)?;
     let registry = Registry::new(systems);
     if matches!(command, Command::Check(_) | Command::Sweep(_)) {
         schema::refresh(&registry, console);
@@ -230,8 +251,11 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
     match command {
         Command::List(args) => list::run(&args, &registry, console),
         Command::Sweep(args) => sweep::run(&args, &registry, console, workers),
-        Command::Test(args) => test::run(&args, &registry, console, workers),
-        Command::Maelstrom(args) => maelstrom::run(*args, &registry, console, workers),
+        Command::Test | Command::Maelstrom => {
+            let (name, flags) = matches.subcommand().expect("clap requires a command");
+            let own = kind::command(name).expect("a build without the kind has handed the command over");
+            (own.run)(flags, kind::Context { registry: &registry, console, workers })
+        }
         Command::Replay(args) => replay::run(&args, &registry, console, workers),
         Command::Explain(args) => explain::run(&args, &registry, console, workers),
         Command::Export(args) => export::run(&args, &registry, console, workers),
@@ -245,8 +269,14 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::Optimize(args) => optimize::run(&args, &registry, console),
         Command::Resume(args) => sweep::resume::run(&args, &registry, console, workers),
         Command::Schema => schema::run(&registry, console),
-        Command::Completions(args) => completions::run(&args, &Cli::command(), &registry, console),
-        Command::Man(args) => man::run(&args, Cli::command()),
+        Command::Completions(args) => {
+            programs::prefer("the completion script")?;
+            completions::run(&args, &definition(), &registry, console)
+        }
+        Command::Man(args) => {
+            programs::prefer("the manual")?;
+            man::run(&args, definition())
+        }
         Command::Worker => serve::run(&registry),
     }
 }

@@ -14,10 +14,10 @@ use seedbed::trace::escape;
 const FIRST_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The longest time between two lines of the progress of a sweep in a log.
-pub(super) const MAX_LOG_INTERVAL: Duration = Duration::from_secs(60);
+pub const MAX_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A bar on a terminal, or a line now and then in a log. Dropping it removes the bar from the screen.
-pub(super) struct Indicator<'a> {
+pub struct Indicator<'a> {
     console: &'a Console,
     bar: Option<ProgressBar>,
     last_line: Instant,
@@ -27,7 +27,7 @@ pub(super) struct Indicator<'a> {
 }
 
 impl<'a> Indicator<'a> {
-    pub(super) fn new(console: &'a Console, length: u64, max_interval: Duration) -> Indicator<'a> {
+    pub fn new(console: &'a Console, length: u64, max_interval: Duration) -> Indicator<'a> {
         let bar = console.progress_bar(length);
         Indicator { console, bar, last_line: Instant::now(), interval: FIRST_INTERVAL, max_interval }
     }

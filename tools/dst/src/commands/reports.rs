@@ -11,6 +11,7 @@ use crate::base::lines::Lines;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::error;
+use crate::commands::kind;
 use crate::report::sweep::{Files, screen};
 use crate::report::trends;
 use crate::sweep::summary::Summary;
@@ -18,7 +19,7 @@ use crate::sweep::verdict::SweepVerdict;
 
 /// The reports of a sweep.
 #[derive(Debug, Args)]
-pub(crate) struct Reports {
+pub struct Reports {
     /// Print JSON, one object per line; the last is the summary
     #[arg(long)]
     pub json: bool,
@@ -53,7 +54,8 @@ impl Reports {
             if self.json {
                 console.json(&summary.line())
             } else {
-                console.print(screen::text(summary, registry, console.width(), self.verbose))
+                let remarks = Vec::from_iter(kind::all().flat_map(|kind| kind.remarks(summary)));
+                console.print(screen::text(summary, &remarks, registry, console.width(), self.verbose))
             }
         }))
     }
@@ -61,14 +63,14 @@ impl Reports {
 
 /// Writes the reports of a command that has ended without a summary. If that fails too, the files still say that the
 /// sweep has not ended.
-pub(super) fn write_error(files: &Files, error: &anyhow::Error) {
+pub fn write_error(files: &Files, error: &anyhow::Error) {
     let (text, exit) = error::describe(error, None);
     let verdict = if exit == Exit::BadInput { SweepVerdict::BadInput } else { SweepVerdict::HarnessFailed };
     let _ = files.write_notice(verdict, text.as_str());
 }
 
 /// Writes the files, lets `print` show the summary, and returns the exit code of its verdict.
-pub(super) fn finish(
+pub fn finish(
     mut summary: Summary,
     files: &Files,
     lcov: Option<&Path>,

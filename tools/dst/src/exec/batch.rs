@@ -9,7 +9,6 @@ use std::thread;
 
 use anyhow::Result;
 use seedbed::Report;
-use seedbed::fault_points::SEEDS_PER_BASELINE;
 
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
@@ -27,7 +26,7 @@ use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult, Runner, Side, Workers, death};
 
 /// Where and how runs are made.
-pub(crate) struct Batch {
+pub struct Batch {
     /// Threads or processes.
     pub workers: Workers,
     /// The limits of a run.
@@ -48,7 +47,7 @@ pub(crate) struct Batch {
 
 impl Batch {
     /// A batch with one job per core, which signals do not interrupt.
-    pub(crate) fn new(workers: Workers, limits: Limits, observer: Arc<dyn Observer>) -> Batch {
+    pub fn new(workers: Workers, limits: Limits, observer: Arc<dyn Observer>) -> Batch {
         let jobs = thread::available_parallelism().map_or(1, Into::into);
         Batch {
             workers,
@@ -68,7 +67,7 @@ impl Batch {
     /// # Errors
     ///
     /// If the signals cannot be caught.
-    pub(crate) fn interruptible(self) -> Result<Batch> {
+    pub fn interruptible(self) -> Result<Batch> {
         match self.workers {
             Workers::Processes => Ok(Batch { stop: Stop::on_signals()?, ..self }),
             Workers::Threads => Ok(self),
@@ -77,7 +76,7 @@ impl Batch {
 
     /// A batch with the same settings and workers, for work that follows this one even after an interruption. It reacts
     /// only to the next signal.
-    pub(crate) fn renewed(&self) -> Batch {
+    pub fn renewed(&self) -> Batch {
         Batch {
             stop: self.stop.renewed(),
             observer: self.observer.clone(),
@@ -100,7 +99,7 @@ impl Batch {
     }
 
     /// Ends the idle workers. The CPU time of a worker counts as that of the command only once it has ended.
-    pub(crate) fn end_idle_workers(&self) {
+    pub fn end_idle_workers(&self) {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
@@ -109,7 +108,7 @@ impl Batch {
     /// # Errors
     ///
     /// As [`Runners::new`].
-    pub(crate) fn runners<'a>(&self, tasks: &'a [Task<'a>]) -> Result<Runners<'a>> {
+    pub fn runners<'a>(&self, tasks: &'a [Task<'a>]) -> Result<Runners<'a>> {
         let mut runners = Runners::new(self.workers, tasks, self.limits, self.observer.clone())?;
         runners.isolate_only(|_| self.isolates);
         if let Some(executable) = &self.executable {
@@ -125,7 +124,7 @@ impl Batch {
     /// # Errors
     ///
     /// If a run cannot be made.
-    pub(crate) fn run(
+    pub fn run(
         &self,
         tasks: &[Task<'_>],
         runs: &[Run],
@@ -146,7 +145,7 @@ impl Batch {
     /// # Errors
     ///
     /// If the runners cannot be prepared, or `take` fails.
-    pub(crate) fn sweep(
+    pub fn sweep(
         &self,
         tasks: &[Task<'_>],
         runs: &[Run],
@@ -173,13 +172,7 @@ impl Batch {
     /// # Errors
     ///
     /// If the scenario is invalid with this seed, or the harness fails.
-    pub(crate) fn observe(
-        &self,
-        task: &Task<'_>,
-        seed: u64,
-        capture: &Capture,
-        mut sink: impl FnMut(Item),
-    ) -> Result<Report> {
+    pub fn observe(&self, task: &Task<'_>, seed: u64, capture: &Capture, mut sink: impl FnMut(Item)) -> Result<Report> {
         let runners = self.runners(std::slice::from_ref(task))?;
         let stop = self.stop.renewed();
         let result = runners.runner_on(Side::Alone, &stop).observe(Run { scenario: 0, seed }, capture, &mut sink);
@@ -194,11 +187,7 @@ impl Batch {
     /// # Errors
     ///
     /// If the runner cannot start, or `work` fails.
-    pub(crate) fn with_runner<T>(
-        &self,
-        tasks: &[Task<'_>],
-        work: impl FnOnce(&mut dyn Runner) -> Result<T>,
-    ) -> Result<T> {
+    pub fn with_runner<T>(&self, tasks: &[Task<'_>], work: impl FnOnce(&mut dyn Runner) -> Result<T>) -> Result<T> {
         let runners = self.runners(tasks)?.reusing(&self.idle);
         let stop = self.stop.renewed();
         work(&mut *runners.runner(&stop))
@@ -212,13 +201,15 @@ struct SetupId {
     number: u64,
 }
 
-/// The fault points of a cluster test all share one setup. A worker takes this many at a time, so that others can help.
-const FAULT_POINTS_PER_WORKER: u64 = 50;
+/// If more seeds than this share a setup, one worker would get all runs of a list.
+const MOST_SEEDS_OF_WHOLE_SETUP: u64 = 10_000;
+/// A worker then takes this many at a time, so that others can help.
+const SEEDS_OF_PART: u64 = 50;
 
 /// The setup of each run.
 fn shared_setups(tasks: &[Task<'_>], runs: &[Run]) -> Vec<SetupId> {
     let group_size = |task: &Task<'_>| match task.scenario.draft().seeds_per_setup() {
-        SEEDS_PER_BASELINE => FAULT_POINTS_PER_WORKER,
+        seeds if seeds > MOST_SEEDS_OF_WHOLE_SETUP => SEEDS_OF_PART,
         seeds => seeds,
     };
     let seeds_per_setup = Vec::from_iter(tasks.iter().map(group_size));

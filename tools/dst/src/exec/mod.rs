@@ -21,4 +21,4 @@ pub(crate) mod segments;
 pub(crate) mod spool;
 pub(crate) mod subject;
 mod window;
-pub(crate) mod worker;
+pub mod worker;

@@ -6,8 +6,8 @@ use std::fs;
 
 use seedbed::scenario::Plan;
 
-use crate::catalog::programs;
 use crate::catalog::inputs::real_path;
+use crate::catalog::programs;
 
 /// As in the trace, shorter values are not secrets.
 const SHORTEST: usize = 6;

@@ -6,20 +6,20 @@ use crate::exec::worker::task::Task;
 
 /// A scenario, and the planted bugs that are on in its runs.
 #[derive(Clone)]
-pub(crate) struct RunSubject<'a> {
+pub struct RunSubject<'a> {
     pub loaded: Loaded<'a>,
     pub planted: Vec<String>,
 }
 
 impl<'a> RunSubject<'a> {
     /// The task that a worker needs to run this scenario.
-    pub(crate) fn task(&self) -> Task<'a> {
+    pub fn task(&self) -> Task<'a> {
         let RunSubject { loaded: Loaded { scenario, entry, .. }, planted } = self;
         Task::new(scenario.clone(), entry.system, planted.clone())
     }
 
     /// The command that replays one of its runs.
-    pub(crate) fn replay_line(&self, seed: u64) -> CommandLine {
+    pub fn replay_line(&self, seed: u64) -> CommandLine {
         self.task().replay_line(seed)
     }
 }

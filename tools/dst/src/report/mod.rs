@@ -11,7 +11,7 @@
 //! | `explain`, `export` | one run as a page or a narrative, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle` | the files of one run |
 //! | `trends` | many sweeps across commits: bugs by state, and the page of `merge --trends` |
-//! | `sweep`, `test`, `shrink`, `retest`, `kept` | the results of these commands, and of `replay --keep` |
+//! | `sweep`, `shrink`, `retest`, `kept` | the results of these commands, and of `replay --keep` |
 //! | `likelihood` | the chart of `explain --likelihood` |
 
 pub(crate) mod bundle;
@@ -28,7 +28,6 @@ pub(crate) mod run;
 pub(crate) mod shrink;
 pub(crate) mod sweep;
 pub(crate) mod table;
-pub(crate) mod test;
 pub(crate) mod trends;
 pub(crate) mod unmatched;
 mod windows;

@@ -251,7 +251,7 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
 
 /// A failure as JSON. It has the signature instead of the kind, because the fields of a kind are not a stable
 /// interface.
-pub(crate) fn failure_object(
+pub fn failure_object(
     Failure { signature, identity, at_ns, explanation, mentions, .. }: &Failure,
 ) -> serde_json::Value {
     json!({ "signature": signature, "identity": identity, "at_ns": at_ns, "explanation": explanation, "mentions": mentions })

@@ -10,7 +10,7 @@ use crate::base::observer::Observer;
 use crate::exec::subject::RunSubject;
 
 /// A failing run that has been saved.
-pub(crate) struct Announcement<'a> {
+pub struct Announcement<'a> {
     pub subject: RunSubject<'a>,
     /// The index of its scenario in the sweep.
     pub scenario: usize,
@@ -19,7 +19,7 @@ pub(crate) struct Announcement<'a> {
 
 impl Announcement<'_> {
     /// Saves the run, which is the first of `runs` to have its failure. Returns the command that replays it.
-    pub(crate) fn save(&self, runs: u64, observer: &dyn Observer) -> CommandLine {
+    pub fn save(&self, runs: u64, observer: &dyn Observer) -> CommandLine {
         let mut record = self.record();
         if self.subject.loaded.saved_run().is_none() {
             record.rate = Some([1, runs]);
@@ -29,7 +29,7 @@ impl Announcement<'_> {
         task.named_replay_line(&self.report)
     }
 
-    pub(super) fn failure(&self) -> &seedbed::Failure {
+    pub fn failure(&self) -> &seedbed::Failure {
         self.report.failure.as_ref().expect("only a failing run is announced")
     }
 

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use check::{Mentions, sort};
+use seedbed::existing_tests::is_test_failure;
+use seedbed::existing_tests::suite::is_suite_failure;
 use seedbed::scenario::{Replay, Sighting};
 use seedbed::{Failure, FailureKind, Report};
 use serde::{Deserialize, Serialize};
-use seedbed::existing_tests::is_test_failure;
-use seedbed::existing_tests::suite::is_suite_failure;
 
 use super::definition::{Swept, TestName};
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
@@ -32,7 +32,7 @@ const MAX_BUGS_PER_RUN: usize = 10;
 
 /// The failures of a run that count as bugs: the earliest, and each further test that has failed. Any other later
 /// failure is probably a consequence of the earliest.
-pub(crate) fn bugs_of(report: &Report) -> impl Iterator<Item = &Failure> {
+pub fn bugs_of(report: &Report) -> impl Iterator<Item = &Failure> {
     let failed_tests =
         report.later_failures.iter().filter(|later| is_test_failure(&later.kind) || is_suite_failure(&later.kind));
     let mut bugs: Vec<&Failure> = Vec::new();
@@ -66,7 +66,7 @@ fn node_to_inspect(subject: &RunSubject<'_>, report: &Report, failure: &Failure)
 
 /// Identifies a bug within a sweep.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct BugKey {
+pub struct BugKey {
     pub system: String,
     pub test: Option<TestName>,
     pub identity: String,
@@ -80,7 +80,7 @@ impl BugKey {
 
 /// A violation that was never a run's earliest.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Secondary {
+pub struct Secondary {
     /// The system.
     pub system: String,
     /// The violation.
@@ -91,7 +91,7 @@ pub(crate) struct Secondary {
 
 /// A bug, and the shortest run that shows it.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Bug {
+pub struct Bug {
     /// The number of runs that have [shown](bugs_of) this bug.
     pub count: u64,
     /// The number of these runs in each scenario, by the index of the scenario.
@@ -215,7 +215,7 @@ impl Bug {
 
 /// A run that shows a bug.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Example {
+pub struct Example {
     /// Which scenario, by its index.
     pub scenario: usize,
     /// The file that replays the run. For `dst test`, it has a variant of that scenario.
@@ -262,7 +262,7 @@ struct Cost {
 }
 
 impl Example {
-    pub(super) fn new(scenario: usize, subject: &RunSubject<'_>, report: &Report, failure: &Failure) -> Example {
+    pub fn new(scenario: usize, subject: &RunSubject<'_>, report: &Report, failure: &Failure) -> Example {
         Example {
             scenario,
             path: subject.loaded.scenario.path().to_owned(),
@@ -289,7 +289,7 @@ impl Example {
 
 /// The bugs that a sweep has found. The size of this value does not depend on the number of runs.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Bugs {
+pub struct Bugs {
     /// The bugs, by system and identity.
     pub by_identity: BTreeMap<BugKey, Bug>,
     /// The number of runs with each violation that followed an earlier one, by system and signature, and then by

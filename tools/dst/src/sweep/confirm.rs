@@ -49,7 +49,7 @@ pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop,
 }
 
 /// Repeats the best run of one bug, a run of `subject`. The runners have its task at the index of its scenario.
-pub(super) fn confirm_bug(
+pub fn confirm_bug(
     tally: &mut Tally<'_>,
     key: &BugKey,
     subject: &RunSubject<'_>,

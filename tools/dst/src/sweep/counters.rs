@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The sums by name. Scenarios share most names, so a shard stores each name once.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct CounterTable(BTreeMap<String, Column>);
+pub struct CounterTable(BTreeMap<String, Column>);
 
 /// The sums of one counter, as two parallel lists. Many counters occur in the same scenarios, so the lists of scenarios
 /// compress well if they are stored apart from the sums.

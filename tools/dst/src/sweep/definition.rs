@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use anyhow::Result;
 use seedbed::Scenario;
+use seedbed::existing_tests::name_of_tests;
 use seedbed::scenario::Bounds;
 use seedbed::tally::Expectations;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use seedbed::existing_tests::name_of_tests;
 use twox_hash::XxHash3_64;
 
-use super::points::FirstTier;
+use super::seeds::{self, FirstTier};
 use crate::base::build::Build;
 use crate::base::seeds::SeedSet;
 use crate::catalog::executables::Built;
@@ -41,7 +41,7 @@ const MEASURED_RUNS: u64 = 50_000;
 
 /// A build, what it was asked to run, and the scenarios.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Definition {
+pub struct Definition {
     pub build: Build,
     /// The executables of the systems, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -52,7 +52,7 @@ pub(crate) struct Definition {
 
 /// The flags that choose the runs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Request {
+pub struct Request {
     /// The seeds of each scenario; none if only time limits the sweep.
     pub seeds: Option<SeedSet>,
     /// The label that the seeds are derived from.
@@ -83,7 +83,7 @@ pub(crate) struct Request {
 /// When a sweep or a shard ends before its last run.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum StopAfter {
+pub enum StopAfter {
     /// The sweep never stops early.
     #[default]
     Never,
@@ -95,7 +95,7 @@ pub(crate) enum StopAfter {
 
 /// The facts about a scenario that a summary needs. They are copied here because a merge does not read scenario files.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Swept {
+pub struct Swept {
     /// The file.
     pub path: String,
     /// XXH3-128 of the scenario's text.
@@ -132,7 +132,7 @@ pub(crate) struct Swept {
 
 /// Identifies an existing test, or several that run together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct TestName {
+pub struct TestName {
     /// The Cargo target, the import path of the Go package, or the name of the command.
     pub target: String,
     pub name: String,
@@ -170,7 +170,7 @@ impl Swept {
     }
 
     /// A scenario that is no saved run, without planted bugs.
-    pub(super) fn of_scenario(scenario: &Scenario, expectations: Expectations) -> Swept {
+    pub fn of_scenario(scenario: &Scenario, expectations: Expectations) -> Swept {
         let Expectations { bounds, runs_for_minimums, fails, known_rates, situations } = expectations;
         Swept {
             path: scenario.path().to_owned(),
@@ -214,12 +214,12 @@ pub(crate) fn first_seed_of(label: &str) -> u64 {
 
 impl Request {
     /// The kind of worker that makes the runs.
-    pub(super) fn side(&self) -> Side {
+    pub fn side(&self) -> Side {
         if self.measures_code { Side::Measuring } else { Side::First }
     }
 
     /// The first seed of each scenario.
-    pub(crate) fn first_seed(&self) -> u64 {
+    pub fn first_seed(&self) -> u64 {
         let first = self.seeds.as_ref().map(|seeds| seeds.bounds().start);
         first.or_else(|| self.label.as_deref().map(first_seed_of)).unwrap_or(0)
     }
@@ -232,7 +232,7 @@ impl Request {
 
 impl Definition {
     /// Defines a sweep of these subjects by the current build. The field `executables` is left empty.
-    pub(crate) fn new(request: Request, subjects: &[RunSubject<'_>]) -> Definition {
+    pub fn new(request: Request, subjects: &[RunSubject<'_>]) -> Definition {
         Definition {
             build: Build::this(),
             executables: BTreeMap::new(),
@@ -254,7 +254,7 @@ impl Definition {
         }
         for (swept, subject) in self.scenarios.iter_mut().zip(subjects).filter(|(swept, _)| swept.frozen_seed.is_none())
         {
-            swept.first_tier = FirstTier::of(subject, batch)?;
+            swept.first_tier = seeds::first_tier(subject, batch)?;
         }
         if self.scenarios.iter().all(|swept| swept.first_tier.is_some()) {
             self.request.budget = None;

@@ -15,7 +15,7 @@ use crate::exec::subject::RunSubject;
 
 /// A corpus entry whose run has changed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Drift {
+pub struct Drift {
     /// The file of the run.
     pub scenario: String,
     /// The digest in the file.
@@ -36,7 +36,7 @@ pub(crate) struct Drift {
 /// What the further seeds of a changed entry have shown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum FurtherSeeds {
+pub enum FurtherSeeds {
     NotRun,
     Passed,
     Failed { seed: u64, signature: String, replay: CommandLine },

@@ -16,7 +16,7 @@ use crate::base::lines::Lines;
 
 /// A distinct bug.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Failure {
+pub struct Failure {
     /// What went wrong. JSON, which is a stable interface, has only the signature.
     #[serde(skip)]
     pub kind: FailureKind,
@@ -145,7 +145,7 @@ impl Failure {
     }
 
     /// The notes as lines of text.
-    pub(crate) fn note_lines(&self) -> String {
+    pub fn note_lines(&self) -> String {
         self.notes.iter().map(|note| format!("note: {note}\n")).collect()
     }
 
@@ -161,7 +161,7 @@ impl Failure {
 
 /// A run that shows a bug.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Example {
+pub struct Example {
     /// The scenario.
     pub scenario: String,
     /// The seed.

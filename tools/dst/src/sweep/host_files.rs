@@ -10,7 +10,7 @@ use crate::catalog::inputs::{self, changes};
 
 /// The inputs of all runs so far. Their times are left out, since each checkout of a repository changes them.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct UsedFiles(HostFiles);
+pub struct UsedFiles(HostFiles);
 
 impl UsedFiles {
     /// Adds the files of a run. A shard on a cluster has none: it runs from copies, whose originals are compared when

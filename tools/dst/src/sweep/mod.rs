@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `definition` | the settings that determine the runs of a sweep |
+//! | `seeds` | the seeds that are worth running, which a kind of test may choose |
 //! | `engine` | carries out a sweep, on this host or on a cluster |
 //! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `planted`, `probes`, `scope`, `unexercised`, `unmatched` |
 //! | `announcement`, `confirm` | saves the first run of each bug at once; repeats and saves its best run at the end |
@@ -15,12 +16,11 @@
 //! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
 //! | `trends` | the records of past sweeps, and the state of each bug across commits |
 //! | `retest` | the search for a saved bug in changed code, which is a sweep with a rule for stopping |
-//! | `test` | the sweep of `dst test`: existing tests, each with many seeds |
 //!
 //! The totals of shards add up to those of the whole sweep. Results are counted in a fixed order, so the number of
 //! threads affects only the times in the summary, and not the run at which a sweep stops.
 
-mod announcement;
+pub(crate) mod announcement;
 pub(crate) mod bugs;
 pub(crate) mod canary;
 pub(crate) mod cluster;
@@ -40,9 +40,9 @@ mod refresh;
 pub(crate) mod results;
 pub(crate) mod retest;
 pub(crate) mod scope;
+pub(crate) mod seeds;
 pub(crate) mod summary;
 pub(crate) mod tally;
-pub(crate) mod test;
 pub(crate) mod totals;
 pub(crate) mod trends;
 pub(crate) mod unexercised;

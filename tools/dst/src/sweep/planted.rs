@@ -12,7 +12,7 @@ use crate::exec::worker::death;
 
 /// The result of the search for one planted bug.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Search {
+pub struct Search {
     /// The planted bug.
     pub name: String,
     /// Whether an oracle in the bug's `breaks` reported a failure that no other enabled bug can have caused.
@@ -25,7 +25,7 @@ pub(crate) struct Search {
 
 /// A run that failed while the bug was on.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Hit {
+pub struct Hit {
     /// The scenario.
     pub scenario: String,
     /// The seed.

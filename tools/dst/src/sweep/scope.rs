@@ -11,7 +11,7 @@ use crate::catalog::scenarios::Loaded;
 
 /// The scope of some runs of one scenario. It does not depend on their order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Scope {
+pub struct Scope {
     /// The releases of the servers.
     pub releases: BTreeSet<Release>,
     /// The kinds of fault and the rules that the swarm has left out, in some runs or in all.
@@ -28,7 +28,7 @@ pub(crate) struct Scope {
 
 /// The runs with a known bug.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Occurrences {
+pub struct Occurrences {
     pub bug: KnownBug,
     pub runs: u64,
     /// The lowest of their seeds.

@@ -43,7 +43,7 @@ pub(crate) const NOT_ENDED: &str = "the sweep has not finished: it is still runn
 /// The result of a sweep or a shard. This is a stable interface: fields may be added, but are never renamed.
 #[derive(Debug, Serialize)]
 #[serde(tag = "type", rename = "summary")]
-pub(crate) struct Summary {
+pub struct Summary {
     pub(super) version: String,
     /// The build that made the runs.
     pub build: Build,
@@ -151,7 +151,7 @@ pub(crate) struct Summary {
 
 /// The minimums of `[expect.sweep]` that a sweep enforces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Minimums {
+pub enum Minimums {
     /// Only the minimums of scenarios that have had enough runs.
     WithEnoughRuns,
     /// All, however short the sweep is.
@@ -161,7 +161,7 @@ pub(crate) enum Minimums {
 /// How the harness failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum HarnessKind {
+pub enum HarnessKind {
     /// A seed ran nondeterministically.
     Nondeterministic,
     /// A run could not be made.
@@ -170,7 +170,7 @@ pub(crate) enum HarnessKind {
 
 /// A run without a verdict on the system.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Harness {
+pub struct Harness {
     /// The kind of problem.
     pub kind: HarnessKind,
     /// The run and the error.
@@ -180,7 +180,7 @@ pub(crate) struct Harness {
 
 /// An expectation on a whole sweep that was not met.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Unmet {
+pub struct Unmet {
     /// The scenario.
     pub scenario: String,
     #[serde(flatten)]
@@ -195,7 +195,7 @@ pub(crate) struct Unmet {
 
 /// The totals of one scenario.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct ScenarioRow {
+pub struct ScenarioRow {
     /// The scenario.
     #[serde(flatten)]
     pub swept: Swept,
@@ -248,14 +248,14 @@ pub(crate) struct ScenarioRow {
 
 /// The totals of all scenarios of a system.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct SystemRow {
+pub struct SystemRow {
     /// The metrics of the system.
     pub metrics: Figures,
 }
 
 impl Summary {
     /// Summarises the totals of a shard or of the whole sweep. The result is not yet [evaluated](Summary::judge).
-    pub(crate) fn new(definition: &Definition, shard: Option<Shard>, totals: Totals) -> Summary {
+    pub fn new(definition: &Definition, shard: Option<Shard>, totals: Totals) -> Summary {
         let Definition { build, request, scenarios: swept, .. } = definition;
         let (scenarios, systems) = rows(swept, &totals);
         let secondary_failures = totals.bugs.secondary_failures();
@@ -326,7 +326,7 @@ impl Summary {
     }
 
     /// Evaluates the vacuous runs and the expectations, once it is known whether the sweep was [cut](Summary::is_cut).
-    pub(crate) fn judge(&mut self, minimums: Minimums) {
+    pub fn judge(&mut self, minimums: Minimums) {
         self.strict = minimums == Minimums::All;
         self.judge_vacuous_runs();
         self.judge_expectations();
@@ -376,7 +376,7 @@ impl ScenarioRow {
     }
 
     /// The number of injected faults.
-    pub(crate) fn faults(&self) -> u64 {
+    pub fn faults(&self) -> u64 {
         Fault::<()>::NAMES.iter().filter_map(|name| self.counters.get(*name)).sum()
     }
 
@@ -401,12 +401,12 @@ impl ScenarioRow {
     }
 
     /// The number of client operations, with any outcome.
-    pub(crate) fn operations(&self) -> u64 {
+    pub fn operations(&self) -> u64 {
         OPERATIONS.iter().filter_map(|name| self.counters.get(*name)).sum()
     }
 
     /// Describes the runs with a declared or known failure, if there are any. Such a run can still fail in another way.
-    pub(crate) fn declared(&self) -> Option<String> {
+    pub fn declared(&self) -> Option<String> {
         let mut clauses = Vec::new();
         if !self.fails.is_empty() {
             let runs = text::count(self.counters.get(DECLARED).copied().unwrap_or(0), "run");

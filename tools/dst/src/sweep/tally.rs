@@ -31,8 +31,8 @@ use crate::exec::worker::{Run, RunResult, death};
 
 /// The totals of a sweep that is in progress.
 #[derive(Clone)]
-pub(crate) struct Tally<'a> {
-    pub(super) definition: &'a Definition,
+pub struct Tally<'a> {
+    pub definition: &'a Definition,
     pub(super) subjects: &'a [RunSubject<'a>],
     /// The runs so far, with those of earlier attempts.
     pub totals: Totals,
@@ -44,7 +44,7 @@ pub(crate) struct Tally<'a> {
 
 impl<'a> Tally<'a> {
     /// Continues counting from `totals`, which may come from an earlier attempt.
-    pub(crate) fn new(definition: &'a Definition, subjects: &'a [RunSubject<'a>], totals: Totals) -> Tally<'a> {
+    pub fn new(definition: &'a Definition, subjects: &'a [RunSubject<'a>], totals: Totals) -> Tally<'a> {
         Tally { definition, subjects, totals, bad_scenario: None, has_no_worker: false }
     }
 
@@ -79,7 +79,7 @@ impl<'a> Tally<'a> {
     }
 
     /// Saves an announced run again, now that the rate of its bug and the other failures of its scenario are known.
-    pub(super) fn save_again(&self, announced: &Announcement<'_>, observer: &dyn Observer) {
+    pub fn save_again(&self, announced: &Announcement<'_>, observer: &dyn Observer) {
         let Announcement { subject, scenario, report } = announced;
         let Totals { bugs, rows, .. } = &self.totals;
         let swept = &self.definition.scenarios[*scenario];
@@ -94,7 +94,7 @@ impl<'a> Tally<'a> {
     }
 
     /// Makes an announced run the example of its bug. Any other run would have to be repeated before it is saved.
-    pub(super) fn prefer_announced(&mut self, announced: &Announcement<'_>) {
+    pub fn prefer_announced(&mut self, announced: &Announcement<'_>) {
         let Announcement { subject, scenario, report } = announced;
         let key = BugKey::new(&self.definition.scenarios[*scenario], announced.failure());
         if let Some(bug) = self.totals.bugs.by_identity.get_mut(&key) {
@@ -128,7 +128,7 @@ impl<'a> Tally<'a> {
     }
 
     /// Records a failure of the harness in a run that is counted already.
-    pub(crate) fn add_broken(&mut self, run: Run, what: String) {
+    pub fn add_broken(&mut self, run: Run, what: String) {
         self.totals.broken.add_run(self.run_error(run, what));
     }
 
@@ -210,7 +210,7 @@ impl<'a> Tally<'a> {
     /// # Errors
     ///
     /// If the scenario is invalid with this seed.
-    pub(super) fn receive(&mut self, Done { job, result, took }: Done<RunResult>) -> Result<Option<Report>> {
+    pub fn receive(&mut self, Done { job, result, took }: Done<RunResult>) -> Result<Option<Report>> {
         let mut report = match result {
             RunResult::Ended(_) | RunResult::BadScenario(_) => result.into_report()?,
             RunResult::Differs { first, how } => {
@@ -227,13 +227,13 @@ impl<'a> Tally<'a> {
     }
 
     /// Counts a run of the only scenario.
-    pub(super) fn count(&mut self, report: Report) {
+    pub fn count(&mut self, report: Report) {
         let run = Run { scenario: 0, seed: report.seed };
         _ = self.add(run, RunResult::Ended(Box::new(report)), Duration::ZERO, |_, _| {});
     }
 
     /// The evaluated summary of the runs so far.
-    pub(super) fn summary(&self, minimums: Minimums, stop: &Stop) -> Summary {
+    pub fn summary(&self, minimums: Minimums, stop: &Stop) -> Summary {
         let mut summary = Summary::new(self.definition, None, self.totals.clone());
         summary.interrupted = stop.is_interrupted();
         summary.judge(minimums);

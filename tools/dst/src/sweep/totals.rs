@@ -29,7 +29,7 @@ use crate::base::text;
 
 /// Everything that a sweep adds up. A change of its serialized form needs a new [`FORMAT`].
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Totals {
+pub struct Totals {
     /// All runs.
     pub counts: Counts,
     pub cost: Cost,
@@ -71,7 +71,7 @@ pub(crate) const FORMAT: u32 = 13;
 
 impl Totals {
     /// The totals before the first run.
-    pub(crate) fn new(Definition { request, scenarios, .. }: &Definition) -> Totals {
+    pub fn new(Definition { request, scenarios, .. }: &Definition) -> Totals {
         let searches = |names: &[String]| names.iter().map(|name| Search::new(name)).collect();
         Totals {
             rows: vec![Row::default(); scenarios.len()],
@@ -87,7 +87,7 @@ impl Totals {
     }
 
     /// Adds the totals of a sweep that has only one of the scenarios.
-    pub(crate) fn add_scenario(&mut self, scenario: usize, mut other: Totals) {
+    pub fn add_scenario(&mut self, scenario: usize, mut other: Totals) {
         assert_eq!(other.rows.len(), 1);
         self.rows[scenario].add(&other.rows.remove(0));
         other.counters.renumber(scenario);
@@ -165,7 +165,7 @@ impl Totals {
 
 /// The number of runs by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Counts {
+pub struct Counts {
     /// All finished runs.
     pub runs: u64,
     /// Runs without a violation.
@@ -179,7 +179,7 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    pub(crate) fn add_run(&mut self, outcome: Outcome) {
+    pub fn add_run(&mut self, outcome: Outcome) {
         self.runs += 1;
         match outcome {
             Outcome::Pass => self.passed += 1,
@@ -190,12 +190,12 @@ impl Counts {
     }
 
     /// Whether there are runs, and all of them were skipped.
-    pub(crate) fn are_all_skipped(self) -> bool {
+    pub fn are_all_skipped(self) -> bool {
         self.runs > 0 && self.skipped == self.runs
     }
 
     /// `N runs, P passed, F failed, U unknown`
-    pub(crate) fn line(self) -> String {
+    pub fn line(self) -> String {
         let Counts { runs, passed, failed, unknown, skipped } = self;
         let [passed, failed, unknown] = [passed, failed, unknown].map(text::grouped);
         let skipped = if skipped > 0 { format!(", {} skipped", text::grouped(skipped)) } else { String::new() };
@@ -215,7 +215,7 @@ impl AddAssign for Counts {
 
 /// The resources that the runs used.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Cost {
+pub struct Cost {
     /// When the first attempt began, in milliseconds since 1970; 0 before that.
     pub began_ms: u64,
     /// The wall-clock time of all attempts of a shard, or of the slowest shard.
@@ -237,7 +237,7 @@ impl Cost {
 
 /// The totals of one scenario.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Row {
+pub struct Row {
     /// The number of runs by outcome.
     pub counts: Counts,
     /// The total virtual time of the runs, in nanoseconds.
@@ -273,7 +273,7 @@ pub(crate) struct Row {
 }
 
 /// Adds further uses of excuses to a sum.
-pub(crate) fn add_excuses(sum: &mut Excuses, more: impl IntoIterator<Item = (Excuse, u64)>) {
+pub fn add_excuses(sum: &mut Excuses, more: impl IntoIterator<Item = (Excuse, u64)>) {
     for (excuse, uses) in more.into_iter().filter(|(_, uses)| *uses > 0) {
         *sum.entry(excuse).or_default() += uses;
     }
@@ -312,7 +312,7 @@ impl Row {
 
 /// A run in which the harness failed, so that it has no verdict on the system.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RunError {
+pub struct RunError {
     /// The scenario.
     pub scenario: String,
     /// The seed.
@@ -332,7 +332,7 @@ impl RunError {
 
 /// Harness failures: how many, and the first few.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct RunErrors {
+pub struct RunErrors {
     /// The number of failures.
     pub count: u64,
     /// The first few.
@@ -363,7 +363,7 @@ impl RunErrors {
 
 /// Suspicious behaviour of a system.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Warning {
+pub struct Warning {
     /// The system, or for a warning of `dst test` the scenario of the test.
     pub system: String,
     /// The text of the warning.

@@ -14,7 +14,7 @@ use crate::catalog::settings::Settings;
 
 /// Some of the things that a scenario of one system can exercise.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Features {
+pub struct Features {
     /// Kinds of client operations.
     pub operations: BTreeSet<String>,
     /// Parameters such as `raft.tick`, and arguments of workloads such as `mixed.reads`.
@@ -75,7 +75,7 @@ impl Features {
 
 /// For each system that has had a run, the features that none of its runs has exercised.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Unexercised(pub BTreeMap<String, Features>);
+pub struct Unexercised(pub BTreeMap<String, Features>);
 
 impl Unexercised {
     /// Counts a run of the system `entry`.

@@ -9,7 +9,7 @@ const MAX_SHAPES: usize = 100;
 
 /// Some unmatched replies of one scenario.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct UnmatchedReplies {
+pub struct UnmatchedReplies {
     /// The number of replies.
     pub count: u64,
     /// The number of replies of each shape. If there are too many shapes, the longest are left out.

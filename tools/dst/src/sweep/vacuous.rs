@@ -12,7 +12,7 @@ use crate::exec::subject::RunSubject;
 
 /// Some vacuous runs of one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Vacuous {
+pub struct Vacuous {
     /// The number of vacuous runs.
     pub runs: u64,
     /// The lowest of their seeds. The following fields describe the run with this seed.
@@ -49,7 +49,7 @@ impl Vacuous {
     }
 
     /// `3 of 20 runs tested nothing`
-    pub(crate) fn share_of(&self, runs: u64) -> String {
+    pub fn share_of(&self, runs: u64) -> String {
         format!("{} of {} tested nothing", self.runs, count(runs, "run"))
     }
 }

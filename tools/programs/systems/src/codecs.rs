@@ -6,7 +6,7 @@ use protocols::{Codecs, Field, HeaderDecoder, Value};
 use tracing::{Dispatch, dispatcher};
 
 /// The implementation of [`Codecs`].
-pub(crate) struct Libraries;
+pub struct Libraries;
 
 impl Codecs for Libraries {
     fn request_line<'a>(&self, bytes: &'a [u8]) -> Option<(&'a str, &'a str)> {

@@ -8,6 +8,7 @@
 //! | layer | directory | contents |
 //! |---|---|---|
 //! | 0 | `codecs`, `image`, `violations` | decoders for HTTP/2 and gRPC; container images; the failures that checks report |
+//! | 0 | `environment` | variables and files of variables, with the syntax of Docker Compose |
 //! | 1 | `servers` | servers, the keys that describe them, and the built-in client |
 //! | 2 | `applications` | an application under its own test suite: fault points, effects and races |
 //! | 2 | `maelstrom` | the system `maelstrom`: a node that was written for Jepsen's Maelstrom |
@@ -21,6 +22,7 @@
 
 mod applications;
 mod codecs;
+pub mod environment;
 mod image;
 mod maelstrom;
 mod plugin;
@@ -29,5 +31,6 @@ mod servers;
 pub mod test;
 mod violations;
 
+pub use codecs::Libraries;
 pub use plugin::Plugin;
 pub use seedbed_linux::program;

@@ -1,19 +1,17 @@
 //! Implements [`ProgramsPlugin`], through which the commands use this crate without depending on it.
 
-use toolchains::environment::References;
+use crate::environment::References;
 use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 
-use protocols::Codecs;
-use seedbed::host::{CodeMap, DynExecutable, RunningThread};
+use seedbed::host::{CodeMap, RunningThread};
 use seedbed::scenario::{Draft, Plan};
 use seedbed::{DynSystem, ProgramsPlugin, System};
-use seedbed_linux::program::{self, Executable};
+use seedbed_linux::program;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::{codecs, maelstrom, programs, test};
+use crate::{maelstrom, programs, test};
 
 /// Creates a system from the text of its scenario.
 type ReadSystem = fn(&str) -> Box<dyn DynSystem>;
@@ -25,15 +23,9 @@ const SYSTEMS: &[(&str, ReadSystem)] = &[
     (seedbed::existing_tests::NAME, read::<test::Test>),
 ];
 
-/// The argument for `seedbed_tools::plug_in`, which lets a `dst` run programs.
+/// The built-in systems and the loader.
 #[derive(Clone, Copy, Debug)]
 pub struct Plugin;
-
-impl AsRef<dyn Codecs> for Plugin {
-    fn as_ref(&self) -> &(dyn Codecs + 'static) {
-        &codecs::Libraries
-    }
-}
 
 impl ProgramsPlugin for Plugin {
     fn systems(&self) -> Vec<Box<dyn DynSystem>> {
@@ -56,22 +48,6 @@ impl ProgramsPlugin for Plugin {
         // A native system may have such keys for another purpose. And if a value is missing, no run is made.
         let references: References = plan.system_params().try_into().unwrap_or_default();
         references.resolve(read).unwrap_or_default().secrets
-    }
-
-    fn executable(&self, path: &Path) -> Arc<dyn DynExecutable> {
-        Arc::new(Executable::installed(path).named(&path.to_string_lossy()))
-    }
-
-    fn atomics(&self) -> &'static [u8] {
-        program::ATOMICS_OBJECT
-    }
-
-    fn files_of(&self, executable: &Path) -> Vec<PathBuf> {
-        program::files_of(executable)
-    }
-
-    fn interpreter_of(&self, script: &Path) -> Vec<String> {
-        program::interpreter_of(script)
     }
 
     fn code_map(&self, executable: &Path) -> io::Result<CodeMap> {

@@ -12,7 +12,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod pinned;
-pub(crate) mod private;
+pub mod private;
 pub(crate) mod turn;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,20 +1,16 @@
 //! `dst new`: creates a scenario, a copy of a preset, a crate with a native system, or workflows for GitHub Actions.
 
-mod compose;
 mod origin;
-mod presets;
-mod programs;
 mod scenario;
 mod system;
 mod workflows;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use seedbed::scenario::{Part, suggest};
+use seedbed::scenario::suggest;
 
 use self::system::{Harness, Workspace};
 use crate::base::command_line::{CommandLine, DST};
@@ -22,14 +18,14 @@ use crate::base::exit::{BadInput, Exit};
 use crate::base::lines::Lines;
 use crate::base::output::{self, Destination, Kind};
 use crate::base::{files, text};
-use crate::catalog::presets::presets;
+use crate::catalog::presets::{self, presets};
+use crate::catalog::programs::{self, MAELSTROM, PROGRAMS};
 use crate::catalog::registry::{Entry, Registry, help_for_omitted};
 use crate::catalog::scenarios;
 use crate::commands::console::Console;
-use crate::exec::batch::Batch;
+use crate::commands::import::{Import, ServerArgs, SuiteArgs};
+use crate::commands::kind;
 use crate::exec::worker::Workers;
-use crate::exec::worker::limits::Limits;
-use crate::sweep::test::output::Simulator;
 
 /// `dst new`
 #[derive(Debug, Args)]
@@ -95,10 +91,10 @@ pub(crate) struct NewScenarioArgs {
     pub no_swarm: bool,
     /// The server, if the scenario is to name its programs.
     #[command(flatten)]
-    pub server: programs::ServerArgs,
+    pub server: ServerArgs,
     /// The service of the tests, if the scenario is imported.
     #[command(flatten)]
-    pub suite: compose::SuiteArgs,
+    pub suite: SuiteArgs,
 }
 
 fn system_help() -> String {
@@ -167,15 +163,15 @@ fn find_template<'a>(system: &str, registry: &'a Registry<'_>) -> Result<Templat
         Ok(Template::Native(entry))
     } else if presets().names().any(|name| name == system) {
         Ok(Template::Preset)
-    } else if compose::is_compose_file(system) {
+    } else if ["yaml", "yml", "json"].iter().any(|extension| files::has_extension(system.as_ref(), extension)) {
         Ok(Template::ComposeFile)
-    } else if system == programs::SYSTEM {
+    } else if system == PROGRAMS {
         Ok(Template::Command)
-    } else if system == "maelstrom" {
+    } else if system == MAELSTROM {
         let help = format!("`{DST} maelstrom --output FILE` generates a scenario from Maelstrom's options");
         Err(BadInput::error("the system `maelstrom` has no scenario template", help))
     } else {
-        let known = registry.names().chain([programs::SYSTEM]).chain(presets().names().map(|name| name as &str));
+        let known = registry.names().chain([PROGRAMS]).chain(presets().names().map(|name| name as &str));
         let help = help_for_omitted(system).unwrap_or_else(|| suggest(system, "systems and presets", known));
         Err(BadInput::error(format!("unknown system `{system}`"), help))
     }
@@ -216,7 +212,7 @@ fn scenario_path(args: &NewScenarioArgs, template: Template<'_>) -> Result<PathB
         let help = "use letters, digits, `-` and `_`, as in slow-leader; the file is scenarios/SYSTEM/NAME.toml";
         return Err(BadInput::error(format!("{:?} is not a valid scenario name", args.name), help));
     }
-    let system = if matches!(template, Template::ComposeFile) { programs::SYSTEM } else { args.system.as_str() };
+    let system = if matches!(template, Template::ComposeFile) { PROGRAMS } else { args.system.as_str() };
     Ok(scenarios::path_of(system, name))
 }
 
@@ -230,22 +226,19 @@ fn write_scenario(
     check_flags(args, template)?;
     let file = scenario_path(args, template)?;
 
+    let import = |source: Import<'_>| {
+        programs::require("this scenario")?;
+        let context = kind::Context { registry, console, workers };
+        kind::all().find_map(|kind| kind.import(source, context)).expect("each source has a kind")
+    };
     let text = match template {
         Template::Native(entry) if args.no_swarm => scenario::crashes(entry)?.to_string(),
         Template::Native(entry) => scenario::swarm(entry)?.to_string(),
-        Template::Preset => {
-            let batch = &Batch::new(workers, Limits::default(), Arc::new(console.clone()));
-            presets::scenario(&args.system, Simulator { registry, batch })?
-        }
+        Template::Preset => import(Import::Preset(&args.system))?,
         Template::ComposeFile => {
-            let scenario = compose::scenario(args.system.as_ref(), &args.suite, &args.server.command)?;
-            // This comment lists what the import has left out, which the user should see at once.
-            for line in scenario.comments[&Part::System].lines() {
-                console.say(format!("{line}\n"));
-            }
-            scenario.to_string()
+            import(Import::Compose { file: args.system.as_ref(), suite: &args.suite, command: &args.server.command })?
         }
-        Template::Command => programs::for_command(&args.server)?.to_string(),
+        Template::Command => import(Import::Server(&args.server))?,
     };
     output::prepare_directory(files::directory(&file))?;
     Destination::check(&file, Kind::Template)?.write(text)?;

@@ -40,7 +40,8 @@ impl GuidedBuild {
         let mut cargo = tool("cargo");
         cargo.args(["metadata", "--no-deps", "--format-version=1"]);
         cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path=")));
-        let target = paths_in(&output(&mut cargo)?, "target_directory").pop().ok_or("Cargo names no target directory")?;
+        let target =
+            paths_in(&output(&mut cargo)?, "target_directory").pop().ok_or("Cargo names no target directory")?;
         let directory = target.join("optimized");
         let version = output(tool("rustc").arg("-vV"))?;
         let host = field(&version, "host:").ok_or("rustc names no host")?.to_owned();
@@ -92,7 +93,8 @@ impl GuidedBuild {
         let target = self.directory.join(name);
         let wrapper = target.join("wrapper");
         // With `--target`, Cargo passes that flag for all crates but build scripts and macros.
-        let script = format!("#!/bin/sh\ncase \" $* \" in *' --target '*) exec \"$@\" {rustc_flags};; esac\nexec \"$@\"\n");
+        let script =
+            format!("#!/bin/sh\ncase \" $* \" in *' --target '*) exec \"$@\" {rustc_flags};; esac\nexec \"$@\"\n");
         fs::create_dir_all(&target)
             .and_then(|()| fs::write(&wrapper, script))
             .and_then(|()| fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)))

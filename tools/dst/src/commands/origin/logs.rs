@@ -4,8 +4,8 @@
 
 use anyhow::Result;
 use seedbed::Report;
-use seedbed::scenario::{Draft, Replay, Source};
 use seedbed::existing_tests::variables::RUST_LOG;
+use seedbed::scenario::{Draft, Replay, Source};
 
 use super::Origin;
 use crate::analysis::shrink::values::set_at;

@@ -36,6 +36,7 @@ use crate::catalog::saved::name::RunName;
 use crate::catalog::scenarios;
 use crate::commands::console::Console;
 use crate::commands::flags::{self, CurrentBuild, NoPlanted, Parallel, Planted, RunArgs};
+use crate::commands::kind;
 use crate::commands::origin::Origin;
 use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
@@ -45,8 +46,8 @@ use crate::report::retest::{Answer, Failed, Retested, Unreached};
 use crate::sweep::definition::first_seed_of;
 use crate::sweep::retest::budget::{self, Budget, Lack, MIN_SEARCH, Rest};
 use crate::sweep::retest::evidence::{Evidence, Failing, Goal};
-use crate::sweep::retest::seeds::{self, Seeds};
 use crate::sweep::retest::{Search, Searched, scenario};
+use crate::sweep::seeds::{self, Seeds};
 use answer::Effort;
 use old_code::Before;
 
@@ -154,7 +155,7 @@ impl<'a> Retest<'a> {
         let subject = &self.scenario_to_search(&mut bug)?;
 
         // Step 1: run the saved seed and the samples.
-        let loaded = scenario::with_test_expectations(self.origin.subject.loaded.clone())?;
+        let loaded = kind::current_scenario(self.origin.subject.loaded.clone())?;
         let named = &RunSubject { loaded, planted: subject.planted.clone() };
         let first_subject = if self.is_named_file_unsuitable(&bug) { subject } else { named };
         let seed = seeds::like_saved(first_subject, &bug, self.origin.seed, self.batch)?;
@@ -173,7 +174,7 @@ impl<'a> Retest<'a> {
         let has_failed = samples.failure.is_some();
 
         // Step 2: determine the rate.
-        let seeds = &Seeds::for_bug(subject, &bug, self.batch)?;
+        let seeds = &*seeds::for_bug(subject, &bug, self.batch)?;
         let before = if has_failed || self.lacks_original(&bug) {
             Before { rate: Rate::of_bug(&bug), needed: None }
         } else {
@@ -225,7 +226,7 @@ impl<'a> Retest<'a> {
         subject: &'s RunSubject<'a>,
         bug: &'s Replay,
         goal: Goal,
-        seeds: &'s Seeds,
+        seeds: &'s dyn Seeds,
     ) -> Search<'s, 'a> {
         Search { subject, bug, goal, seeds, first_seed: self.first_seed, batch: self.batch }
     }
@@ -272,7 +273,7 @@ impl<'a> Retest<'a> {
             bug.rate = None;
         }
         let planted = if self.args.no_planted.is_given { Vec::new() } else { planted.clone() };
-        Ok(RunSubject { loaded: scenario::with_test_expectations(scenario::unpinned(loaded)?)?, planted })
+        Ok(RunSubject { loaded: kind::current_scenario(scenario::unpinned(loaded)?)?, planted })
     }
 
     /// The scenario to search if the original file is gone: its saved text, or else the file that was named.

@@ -20,8 +20,8 @@ use crate::sweep::retest::changes::Changes;
 use crate::sweep::retest::evidence::{Evidence, Goal};
 use crate::sweep::retest::forbidden::ForbiddenLine;
 use crate::sweep::retest::functions::Reached;
-use crate::sweep::retest::seeds::Seeds;
 use crate::sweep::retest::{Search, scenario};
+use crate::sweep::seeds::{self, Seeds};
 
 /// The first seed with which a rate is measured. The sweep has not counted these seeds already.
 const FIRST_MEASUREMENT_SEED: u64 = 1 << 52;
@@ -46,7 +46,7 @@ enum Points {
 
 impl Retest<'_> {
     /// Determines the rate of the bug. `seeds` are those of today's code.
-    pub(super) fn before(&self, today: &RunSubject<'_>, bug: &mut Replay, seeds: &Seeds) -> Result<Before> {
+    pub(super) fn before(&self, today: &RunSubject<'_>, bug: &mut Replay, seeds: &dyn Seeds) -> Result<Before> {
         let points = seeds.points();
         let mut rate = Rate::of_bug(bug);
         if bug.request.is_some() {
@@ -66,11 +66,8 @@ impl Retest<'_> {
             rate += measured;
             independent += measured;
         }
-        let needed = independent.seeds_to_refute().map(|needed| match seeds {
-            // However frequent the bug was, what remains of it may lie at a single point.
-            Seeds::FaultPoints { total } => needed.next_multiple_of(*total),
-            _ => needed,
-        });
+        // However frequent the bug was, what remains of it may lie at a single point.
+        let needed = independent.seeds_to_refute().map(|needed| needed.next_multiple_of(seeds.round()));
         Ok(Before { rate, needed })
     }
 
@@ -181,12 +178,12 @@ impl Retest<'_> {
             self.console.say(format!("{purpose}\n"));
             let mut progress = self.console.search(0);
             let subject = &RunSubject { loaded: scenario::unpinned(self.load(&text)?)?, planted: bug.planted.clone() };
-            let mut seeds = Seeds::for_bug(subject, bug, batch)?;
+            let mut seeds = seeds::for_bug(subject, bug, batch)?;
             if points == Points::Saved {
                 seeds.keep_point_of(bug.seed);
             }
             let first_seed = FIRST_MEASUREMENT_SEED;
-            let search = Search { subject, bug, goal: Goal::Measurement, seeds: &seeds, first_seed, batch };
+            let search = Search { subject, bug, goal: Goal::Measurement, seeds: &*seeds, first_seed, batch };
             let searched = search.run(|evidence, report| {
                 progress.now(format!("{} with the old bug", evidence.rate().failed));
                 progress.made(1);

@@ -11,12 +11,13 @@ use crate::base::exit::BadScenarios;
 use crate::base::text::count;
 use crate::catalog::saved::file::in_project;
 use crate::catalog::scenarios;
+use crate::commands::kind;
 use crate::exec::subject::RunSubject;
 use crate::report::retest::Failed;
 use crate::sweep::retest::evidence::Goal;
 use crate::sweep::retest::sample::{self, OtherScenario, Sampled};
 use crate::sweep::retest::scenario;
-use crate::sweep::retest::seeds::Seeds;
+use crate::sweep::seeds;
 
 /// What the saved seed and the samples have shown.
 #[derive(Default)]
@@ -96,7 +97,7 @@ impl<'a> Retest<'a> {
 
         // The faults of the record are those of the original scenario.
         let bug = &Replay { faults: Vec::new(), ..bug.clone() };
-        let seeds = &Seeds::for_bug(file, bug, self.batch)?;
+        let seeds = &*seeds::for_bug(file, bug, self.batch)?;
         // Shrinking has removed settings that other seeds may need to pass, so other failures are ignored.
         let search = self.search_of(file, bug, Goal::OnlyBug, seeds);
         let evidence = sample::search(search, sample::size(bug.shrunk_rate), &self.budget)?;
@@ -134,9 +135,9 @@ impl<'a> Retest<'a> {
         }
 
         let loaded = scenarios::load_one(path.as_ref(), self.registry).map_err(BadScenarios::from)?;
-        let loaded = scenario::with_test_expectations(scenario::unpinned(loaded)?)?;
+        let loaded = kind::current_scenario(scenario::unpinned(loaded)?)?;
         let subject = &RunSubject { loaded, planted: planted.to_vec() };
-        let seeds = &Seeds::for_bug(subject, bug, self.batch)?;
+        let seeds = &*seeds::for_bug(subject, bug, self.batch)?;
         result.needed = result.needed.max(seeds.points());
         let evidence = sample::search(self.search_of(subject, bug, Goal::Fix, seeds), result.needed, &self.budget)?;
         result.passed = evidence.passed;

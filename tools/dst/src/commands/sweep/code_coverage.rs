@@ -6,7 +6,7 @@ use clap::Args;
 
 /// The flag for code coverage.
 #[derive(Debug, Args)]
-pub(crate) struct CoverageFlag {
+pub struct CoverageFlag {
     /// Report code coverage for the executables; runs are not affected. With FILE, also write an LCOV tracefile
     // Without `=`, a scenario after the flag would be taken for its file.
     #[arg(long, value_name = "FILE", require_equals = true)]
@@ -14,12 +14,12 @@ pub(crate) struct CoverageFlag {
 }
 
 impl CoverageFlag {
-    pub(crate) fn is_given(&self) -> bool {
+    pub fn is_given(&self) -> bool {
         self.coverage.is_some()
     }
 
     /// The LCOV file, if one is wanted.
-    pub(crate) fn lcov(&self) -> Option<&Path> {
+    pub fn lcov(&self) -> Option<&Path> {
         self.coverage.as_ref()?.as_deref()
     }
 }

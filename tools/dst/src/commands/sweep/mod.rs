@@ -31,14 +31,14 @@ use crate::exec::worker::Workers;
 use crate::sweep::definition::{DEFAULT_TIME, Request, StopAfter};
 use crate::sweep::engine::{Options, Place, Sweep};
 use cluster::ClusterFlags;
-pub(crate) use code_coverage::CoverageFlag;
-pub(crate) use output::BundleFlags;
+pub use code_coverage::CoverageFlag;
+pub use output::BundleFlags;
 use output::Output;
 
 /// `dst sweep`
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct SweepArgs {
+pub struct SweepArgs {
     /// Scenario files, or directories to search for them; skips subdirectories named `large` or containing
     /// `.dst-ignore` [default: scenarios]
     #[arg(value_name = "SCENARIO|DIR")]
@@ -149,7 +149,7 @@ impl SweepArgs {
 /// # Errors
 ///
 /// If there is nothing to run, a scenario is wrong, or the output cannot be written.
-pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+pub fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     if args.cluster.print {
         if args.coverage.lcov().is_some() {
             let help = format!("use --coverage without a file here, and give the file to `{DST} merge`");

@@ -23,7 +23,7 @@ use crate::sweep::summary::Summary;
 
 /// The flags for bundles.
 #[derive(Debug, Args)]
-pub(crate) struct BundleFlags {
+pub struct BundleFlags {
     /// Write a bundle to DIR for each distinct bug: a directory with the shortest failing run, shrunk and explained.
     /// Replaces that bug's earlier bundle, but keeps files you added or edited
     #[arg(long, value_name = "DIR")]
@@ -43,7 +43,7 @@ impl BundleFlags {
     /// # Errors
     ///
     /// If the directory is not writable.
-    pub(crate) fn create(&self) -> Result<Option<Bundles>> {
+    pub fn create(&self) -> Result<Option<Bundles>> {
         let Some(directory) = &self.bundles else { return Ok(None) };
         let bundles = Bundles::create(directory, !self.no_shrink)?;
         Ok(Some(if self.no_program_bundles { bundles.without_programs() } else { bundles }))

@@ -33,7 +33,7 @@ const WINDOW: u64 = 8192;
 const TICK: Duration = Duration::from_millis(200);
 
 /// A job that is done.
-pub(crate) struct Done<R> {
+pub struct Done<R> {
     /// The job.
     pub job: Job,
     /// The result of the job.

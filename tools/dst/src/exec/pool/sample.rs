@@ -23,7 +23,7 @@ const PERIOD: u64 = 53;
 
 /// The runs of a sweep that are repeated. The default sample is empty.
 #[derive(Default)]
-pub(crate) struct Sample {
+pub struct Sample {
     period: u64,
     /// For each scenario, the remainder of its sampled seeds modulo the period.
     remainders: Vec<u64>,
@@ -46,12 +46,12 @@ impl Sample {
     }
 
     /// The usual share of the seeds of one scenario, including this seed.
-    pub(crate) fn with_seed(seed: u64) -> Sample {
+    pub fn with_seed(seed: u64) -> Sample {
         Sample { period: PERIOD, remainders: vec![seed % PERIOD], ..Sample::of_failures() }
     }
 
     /// All seeds of one scenario.
-    pub(crate) fn all() -> Sample {
+    pub fn all() -> Sample {
         Sample { period: 1, remainders: vec![0], ..Sample::of_failures() }
     }
 

@@ -12,7 +12,7 @@ use crate::exec::worker::Run;
 
 /// A run with its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Job {
+pub struct Job {
     /// The sweep's runs are numbered from 0.
     pub index: u64,
     /// The scenario and the seed.

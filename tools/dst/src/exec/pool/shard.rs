@@ -13,7 +13,7 @@ pub(crate) const MAX_SHARDS: u64 = 100_000;
 
 /// One of several parts of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Shard {
+pub struct Shard {
     /// The index of the shard, from 1.
     pub index: u64,
     /// The number of shards.
@@ -22,7 +22,7 @@ pub(crate) struct Shard {
 
 impl Shard {
     /// All runs of a sweep.
-    pub(crate) const WHOLE: Shard = Shard { index: 1, of: 1 };
+    pub const WHOLE: Shard = Shard { index: 1, of: 1 };
 
     /// The number of runs from run `number` of the whole sweep to the next run of this shard. It is 0 if that run
     /// itself belongs to this shard.

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 /// The details that are requested. A sweep uses the default, which requests only the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Capture {
+pub struct Capture {
     pub trace: Tracing,
     /// Whether messages and events are sent without their `data`, which is most of the cost of their records.
     pub omits_data: bool,
@@ -34,7 +34,7 @@ pub(crate) struct Capture {
 
 /// The records that are sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Tracing {
+pub enum Tracing {
     #[default]
     Off,
     /// Only the records of these kinds.
@@ -53,7 +53,7 @@ pub(crate) enum Tracing {
 pub(super) const UNBATCHED_RECORDS: usize = 5_000;
 
 /// One item of the stream that precedes the report of a run.
-pub(crate) enum Item {
+pub enum Item {
     Record(Record),
     /// The history is sent before it is checked, because a check may end the process.
     History(Box<History>),
@@ -62,7 +62,7 @@ pub(crate) enum Item {
 
 /// What the clients of a run have seen.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct History {
+pub struct History {
     pub operations: Vec<Line>,
     /// For programs, the input of their checks, which also has the versions, watches and dumps.
     pub recording: Option<Recording>,
@@ -73,7 +73,7 @@ const TRACING_FACTOR: u32 = 4;
 
 impl Capture {
     /// Only the records of these kinds.
-    pub(crate) fn of_kinds(kinds: impl IntoIterator<Item = Kind>) -> Capture {
+    pub fn of_kinds(kinds: impl IntoIterator<Item = Kind>) -> Capture {
         let kinds = Vec::from_iter(kinds);
         let trace = if kinds.is_empty() { Tracing::Off } else { Tracing::Only(kinds) };
         Capture { trace, ..Capture::default() }

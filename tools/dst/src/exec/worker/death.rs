@@ -198,13 +198,13 @@ pub(crate) fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
 }
 
 /// Whether the run has ended its worker process, so that the report comes from [`report`].
-pub(crate) fn is_death(report: &Report) -> bool {
+pub fn is_death(report: &Report) -> bool {
     report.violations().chain(&report.known).any(|failure| failure.kind.ends_process())
 }
 
 /// Whether a limit has decided how the run ended. Another execution may then end differently, although the run is
 /// deterministic.
-pub(crate) fn is_cut_short(report: &Report) -> bool {
+pub fn is_cut_short(report: &Report) -> bool {
     report.violations().chain(&report.known).any(|failure| failure.kind.is_limit() || failure.kind.is_hang())
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The limits that were asked for; `None` stands for the default.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Limits {
+pub struct Limits {
     /// The CPU time of a run, and of each of its crash states.
     pub timeout: Option<Duration>,
     /// The memory of a worker.
@@ -16,7 +16,7 @@ pub(crate) struct Limits {
 
 /// The memory limit of a worker, in bytes; 0 for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Memory(pub u64);
+pub struct Memory(pub u64);
 
 /// The default limit on the CPU time of a run. Most runs take milliseconds, and slow ones take seconds.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);

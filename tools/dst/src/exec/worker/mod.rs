@@ -26,7 +26,7 @@ pub(crate) mod capture;
 mod changes;
 #[cfg(target_os = "linux")]
 mod confinement;
-pub(crate) mod death;
+pub mod death;
 pub(crate) mod in_process;
 pub(crate) mod limits;
 mod output;
@@ -56,7 +56,7 @@ use capture::{Capture, Item};
 
 /// The place where a command makes its runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Workers {
+pub enum Workers {
     /// Processes that run this program's `worker` command.
     Processes,
     /// Threads of this process, for callers of [`crate::run_from`], whose program is not `dst`.
@@ -66,7 +66,7 @@ pub(crate) enum Workers {
 /// The part that a worker plays when runs are compared between two processes. It determines the worker's environment,
 /// which must not affect its runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Side {
+pub enum Side {
     /// The parent's environment.
     #[default]
     First,
@@ -104,7 +104,7 @@ pub(crate) enum Isolation {
 
 /// A run: a scenario and a seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Run {
+pub struct Run {
     /// The index of the scenario.
     pub scenario: usize,
     /// The seed.
@@ -113,7 +113,7 @@ pub(crate) struct Run {
 
 /// The result of a run.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum RunResult {
+pub enum RunResult {
     /// The run ended with a report, passed or failed.
     Ended(#[serde(with = "protocol::report")] Box<Report>),
     /// The second execution of the run differed from the first.
@@ -181,7 +181,7 @@ impl RunResult {
 }
 
 /// Makes runs, one after the other.
-pub(crate) trait Runner {
+pub trait Runner {
     /// Makes a run and returns its result and its real time. `None` if the sweep was stopped during the run.
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)>;
 
@@ -208,7 +208,7 @@ pub(crate) trait Runner {
 /// # Errors
 ///
 /// If the scenario is invalid with this seed, or the harness fails.
-pub(crate) fn report(runner: &mut dyn Runner, run: Run) -> Result<Box<Report>> {
+pub fn report(runner: &mut dyn Runner, run: Run) -> Result<Box<Report>> {
     let (result, _) = runner.run(run).ok_or_else(|| anyhow!("interrupted"))?;
     result.into_report()
 }

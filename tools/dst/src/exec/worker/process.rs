@@ -24,8 +24,8 @@ use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
 use seedbed::Failure;
 use seedbed::boundary::isolation;
-use seedbed::host::{Executables, HostFiles};
 use seedbed::existing_tests::variables::variables;
+use seedbed::host::{Executables, HostFiles};
 use twox_hash::XxHash3_64;
 
 use super::changes::Watched;
@@ -139,7 +139,7 @@ impl Launch {
 pub(crate) type IdleWorkers = Arc<Mutex<Vec<WorkerProcess>>>;
 
 /// A running worker, which is killed on drop.
-pub(crate) struct WorkerProcess {
+pub struct WorkerProcess {
     /// The number of runs that it has made.
     pub(super) finished_runs: u64,
     /// The duration of its longest run.

@@ -18,7 +18,7 @@ use crate::base::stop::Stop;
 use crate::catalog::executables;
 
 /// Starts runners of these tasks.
-pub(crate) struct Runners<'a> {
+pub struct Runners<'a> {
     tasks: &'a [Task<'a>],
     launch: Option<Launch>,
     /// One entry for each task.

@@ -25,9 +25,9 @@ use anyhow::{Context, Result, anyhow};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use seedbed::boundary::isolation::{self, Diagnosis, End};
 use seedbed::boundary::{Profile, is_panic_hook_taken};
+use seedbed::existing_tests::variables::provide_variables;
 use seedbed::scenario::Draft;
 use seedbed::{Scenario, Snapshots, Usage};
-use seedbed::existing_tests::variables::provide_variables;
 
 use super::capture::{Capture, Item, UNBATCHED_RECORDS};
 use super::in_process::InProcess;

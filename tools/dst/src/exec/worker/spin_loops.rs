@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use seedbed::existing_tests::is_test_timeout;
 use seedbed::host::LoopEnd;
 use seedbed::system::Excuse;
 use seedbed::{FailureKind, ProcessEnd, Report};
-use seedbed::existing_tests::is_test_timeout;
 
 use super::{RunResult, death};
 use crate::catalog::spin_loops;

@@ -5,10 +5,10 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use seedbed::boundary::HarnessError;
+use seedbed::existing_tests::variables::RUST_LOG;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::{Plan, Replay, ScenarioError};
 use seedbed::{DynSystem, Report, Reseed, RunError, RunOptions, Scenario};
-use seedbed::existing_tests::variables::RUST_LOG;
 
 use super::{RunResult, watchdog};
 use crate::base::command_line::CommandLine;
@@ -20,7 +20,7 @@ use crate::catalog::saved::{self, SavedRun, Variant};
 
 /// A scenario to run, with any seed.
 #[derive(Clone)]
-pub(crate) struct Task<'a> {
+pub struct Task<'a> {
     /// The scenario.
     pub scenario: Scenario,
     /// The system under test.
@@ -39,7 +39,7 @@ pub(crate) struct Task<'a> {
 
 impl<'a> Task<'a> {
     /// A task without reseeding.
-    pub(crate) fn new(scenario: Scenario, system: &'a dyn DynSystem, planted: Vec<String>) -> Task<'a> {
+    pub fn new(scenario: Scenario, system: &'a dyn DynSystem, planted: Vec<String>) -> Task<'a> {
         Task { scenario, system, planted, reseed: None, model: None, lossless: false }
     }
 
@@ -54,7 +54,7 @@ impl<'a> Task<'a> {
     /// # Errors
     ///
     /// If the values that the seed draws contradict each other.
-    pub(crate) fn plan(&self, seed: u64) -> Result<Plan, ScenarioError> {
+    pub fn plan(&self, seed: u64) -> Result<Plan, ScenarioError> {
         self.scenario.plan_for(self.system, &self.system.description(), seed)
     }
 

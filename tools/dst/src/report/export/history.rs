@@ -62,15 +62,6 @@ pub(crate) enum Appended {
     Outdated,
 }
 
-/// Maelstrom's sets and counters only have to converge, whereas the models `set` and `counter` are linearizable.
-pub(crate) fn name_model_as_maelstrom(line: &mut lines::Line) {
-    match line.model.as_deref() {
-        Some("set") => line.model = Some("g-set".to_owned()),
-        Some("counter") => line.model = Some("pn-counter".to_owned()),
-        _ => {}
-    }
-}
-
 /// Hashes the lines of the operations without their line breaks, so that the style of line break does not matter.
 fn checksum(operations: &str) -> String {
     format!("{:016x}", XxHash3_64::oneshot(operations.lines().collect::<String>().as_bytes()))

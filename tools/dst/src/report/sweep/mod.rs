@@ -4,7 +4,7 @@ pub(crate) mod bundles;
 mod junit;
 mod lcov;
 mod markdown;
-pub(crate) mod screen;
+pub mod screen;
 
 use std::path::Path;
 
@@ -22,7 +22,7 @@ use crate::sweep::summary::{NOT_ENDED, Summary};
 use crate::sweep::verdict::SweepVerdict;
 
 /// The destinations of the requested reports.
-pub(crate) struct Files {
+pub struct Files {
     junit: Option<Destination>,
     markdown: Option<Destination>,
     lcov: Option<Destination>,
@@ -35,7 +35,7 @@ impl Files {
     /// # Errors
     ///
     /// If a file cannot be written. The error is then written to the other reports.
-    pub(crate) fn begin(junit: Option<&Path>, markdown: Option<&Path>, lcov: Option<&Path>) -> Result<Files> {
+    pub fn begin(junit: Option<&Path>, markdown: Option<&Path>, lcov: Option<&Path>) -> Result<Files> {
         let mut refused = None;
         let mut check = |file: Option<&Path>, kind| match Destination::check(file?, kind) {
             Ok(destination) => Some(destination),
@@ -73,7 +73,7 @@ impl Files {
     /// # Errors
     ///
     /// If a file cannot be written. The others are written all the same.
-    pub(crate) fn write(&self, summary: &Summary) -> Result<()> {
+    pub fn write(&self, summary: &Summary) -> Result<()> {
         let lcov = || lcov::tracefile(summary.code_coverage.as_deref().unwrap_or_default());
         self.write_all(|| junit::report(summary), || markdown::page(summary), lcov)
     }
@@ -102,7 +102,7 @@ impl Files {
 }
 
 /// The line that announces a new bug.
-pub(crate) fn announcement(signature: &str, seed: u64, replay: &CommandLine) -> Lines {
+pub fn announcement(signature: &str, seed: u64, replay: &CommandLine) -> Lines {
     Lines::from(format!("{} {} with seed {seed}: ", "found".red().bold(), text::signature(signature))) + replay + "\n"
 }
 

@@ -22,7 +22,7 @@ use runtime::Runtime;
 
 /// The number of blocks, functions or lines that the runs have reached, and their total number.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct Share {
+pub struct Share {
     pub reached: u64,
     pub total: u64,
 }
@@ -46,7 +46,7 @@ impl FromIterator<bool> for Share {
 
 /// The coverage of one executable.
 #[derive(Debug, Serialize)]
-pub(crate) struct ExecutableCoverage {
+pub struct ExecutableCoverage {
     /// The name of its command in a scenario, or else of its file, without directories.
     pub name: String,
     /// Its path, without symbolic links.
@@ -74,7 +74,7 @@ pub(crate) struct ExecutableCoverage {
 
 /// The functions of a package or of a file. The blocks are their own, including the code that was inlined into them.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Group {
+pub struct Group {
     pub name: String,
     pub blocks: Share,
     pub functions: Share,
@@ -85,7 +85,7 @@ pub(crate) struct Group {
 
 /// The coverage of a source file.
 #[derive(Debug, Serialize)]
-pub(crate) struct FileCoverage {
+pub struct FileCoverage {
     #[serde(flatten)]
     pub group: Group,
     pub lines: Share,
@@ -96,7 +96,7 @@ pub(crate) struct FileCoverage {
 
 /// The coverage of a function.
 #[derive(Debug, Serialize)]
-pub(crate) struct FunctionCoverage {
+pub struct FunctionCoverage {
     /// Its symbol, or its address if it has none.
     pub name: String,
     #[serde(skip)]

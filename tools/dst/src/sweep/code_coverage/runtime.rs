@@ -11,7 +11,7 @@ const INTERPRETERS: [&str; 14] =
 /// A kind of executable that runs other code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Runtime {
+pub enum Runtime {
     /// It runs scripts or bytecode.
     Interpreter,
     /// It only loads the Java virtual machine, which is a shared library.

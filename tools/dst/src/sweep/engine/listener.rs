@@ -51,7 +51,7 @@ pub(crate) enum Novelty {
 }
 
 /// A progress bar, or occasional lines in a log.
-pub(crate) trait Gauge {
+pub trait Gauge {
     /// Updates the display. A progress bar shows `position` and `label`, whereas a log gets `elapsed` and `line`.
     fn show(&mut self, position: u64, label: &str, elapsed: Duration, line: &str);
 }

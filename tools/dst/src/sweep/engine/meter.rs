@@ -7,7 +7,7 @@ use crate::base::cpu;
 use crate::sweep::totals::Cost;
 
 /// Measures the cost of an attempt, on top of that of the earlier ones.
-pub(in crate::sweep) struct Meter {
+pub struct Meter {
     before: Cost,
     began: Instant,
     /// The CPU time that had been used when the attempt began.
@@ -18,7 +18,7 @@ pub(in crate::sweep) struct Meter {
 
 impl Meter {
     /// Starts to measure. `before` is the cost of the earlier attempts.
-    pub(in crate::sweep) fn new(before: Cost, jobs: usize) -> Meter {
+    pub fn new(before: Cost, jobs: usize) -> Meter {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
         let began_ms = if before.began_ms == 0 { now } else { before.began_ms };
         Meter {
@@ -35,7 +35,7 @@ impl Meter {
     }
 
     /// The cost of all attempts so far.
-    pub(in crate::sweep) fn read(&self) -> Cost {
+    pub fn read(&self) -> Cost {
         if let Some(reading) = self.last_reading.get() {
             return *reading;
         }

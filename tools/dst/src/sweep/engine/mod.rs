@@ -15,11 +15,11 @@ mod follow;
 pub(crate) mod job;
 pub(crate) mod listener;
 mod local;
-pub(super) mod meter;
+pub(crate) mod meter;
 mod programs;
 mod progress;
 mod subjects;
-pub(super) mod symbols;
+pub mod symbols;
 
 use std::path::{Path, PathBuf};
 

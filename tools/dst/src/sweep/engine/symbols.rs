@@ -15,7 +15,7 @@ use crate::sweep::summary::Summary;
 
 /// Where the symbols of executables are kept, besides in the executables themselves.
 #[derive(Clone, Copy)]
-pub(in crate::sweep) enum Store<'a> {
+pub enum Store<'a> {
     /// Nowhere, because the sweep has no results directory.
     None,
     /// In the directory of a shard, which adds those that are missing.
@@ -26,7 +26,7 @@ pub(in crate::sweep) enum Store<'a> {
 
 /// Fills in the code coverage of a summary, if its sweep has measured it. An executable whose symbols cannot be found
 /// is an error of the sweep.
-pub(in crate::sweep) fn add_code_coverage(summary: &mut Summary, definition: &Definition, store: Store<'_>) {
+pub fn add_code_coverage(summary: &mut Summary, definition: &Definition, store: Store<'_>) {
     let Some(all) = &mut summary.code_coverage else { return };
     for (hash, reached) in &summary.reached_code.executables {
         // A command may be a link to a file of another name, as `redis-server` is.

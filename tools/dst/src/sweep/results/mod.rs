@@ -46,7 +46,7 @@ const SWEEPS: &str = "sweeps";
 const DEFINITION: &str = "sweep.json";
 
 /// The directory of one sweep.
-pub(crate) struct SweepDirectory {
+pub struct SweepDirectory {
     pub path: PathBuf,
     /// Identifies the sweep, also if its directory is renamed.
     pub name: String,
@@ -87,7 +87,7 @@ impl SweepDirectory {
     /// # Errors
     ///
     /// If the directory cannot be written.
-    pub(crate) fn create(results: &Path, definition: Definition) -> Result<SweepDirectory> {
+    pub fn create(results: &Path, definition: Definition) -> Result<SweepDirectory> {
         if results.join(DEFINITION).exists() {
             let title =
                 format!("expected a results directory, found the directory of one sweep: `{}`", results.display());

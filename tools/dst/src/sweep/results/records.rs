@@ -30,7 +30,7 @@ const SHORT_BYTES: usize = 200;
 impl SweepDirectory {
     /// Records the evaluated summary of the whole sweep, and adds to it what the earlier records say. This never
     /// changes the verdict: any error becomes a warning.
-    pub(crate) fn add_to_trends(&self, summary: &mut Summary) {
+    pub fn add_to_trends(&self, summary: &mut Summary) {
         let (Some(results), Some(record)) = (self.results(), self.record(summary)) else { return };
         let directory = results.join(RECORDS);
         let mut warnings = Vec::new();

@@ -102,7 +102,7 @@ impl SweepDirectory {
     /// # Errors
     ///
     /// As [`SweepDirectory::save_partial`].
-    pub(crate) fn replace(&self, index: u64, totals: &Totals, is_partial: bool) -> Result<()> {
+    pub fn replace(&self, index: u64, totals: &Totals, is_partial: bool) -> Result<()> {
         if is_partial && self.shard_file(index, DONE).exists() {
             self.discard(index)?;
         }

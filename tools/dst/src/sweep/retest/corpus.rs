@@ -8,7 +8,6 @@ use anyhow::Result;
 use seedbed::scenario::Replay;
 
 use super::evidence::{Evidence, Failing, Goal};
-use super::seeds::Seeds;
 use super::{Search, scenario};
 use crate::analysis::rate::{MIN_SEEDS, Rate};
 use crate::base::command_line::CommandLine;
@@ -17,6 +16,7 @@ use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::capture::Capture;
 use crate::sweep::drift::{Drift, FurtherSeeds};
+use crate::sweep::seeds::{self, RandomSeeds};
 
 /// How long an entry is searched. It always gets [`MIN_SEEDS`] seeds, and one for each point of its request.
 #[derive(Clone, Copy)]
@@ -69,7 +69,7 @@ pub(crate) fn search<'a>(
         return Ok(());
     }
 
-    let seeds = &Seeds::for_bug(subject, bug, batch)?;
+    let seeds = &*seeds::for_bug(subject, bug, batch)?;
     let needed = Rate::of_bug(bug).seeds_to_refute().unwrap_or(MIN_SEEDS);
     let search = Search { subject, bug, goal: Goal::AnyFailure, seeds, first_seed, batch };
     let searched = search.run(|evidence, _| match effort {
@@ -97,12 +97,12 @@ pub(crate) fn search<'a>(
 /// # Errors
 ///
 /// If a run cannot be made.
-pub(crate) fn run_regression(subject: &RunSubject<'_>, batch: &Batch) -> Result<FurtherSeeds> {
+pub fn run_regression(subject: &RunSubject<'_>, batch: &Batch) -> Result<FurtherSeeds> {
     let replay = subject.loaded.regression().expect("the caller has a regression scenario");
     let runs = replay.seeds.map_or(1, u64::from);
     // The faults of the record are those of the original scenario.
     let bug = &Replay { faults: Vec::new(), ..replay.clone() };
-    let seeds = &Seeds::Ordinary { period: 1, stride: 1 };
+    let seeds = &RandomSeeds::ALL;
     let search = Search { subject, bug, goal: Goal::AnyFailure, seeds, first_seed: bug.seed, batch };
     let searched = search.run(|evidence, _| evidence.failing.is_none() && evidence.runs < runs)?;
 
@@ -125,7 +125,7 @@ fn search_shrunk(
     first_seed: u64,
     batch: &Batch,
 ) -> Result<Option<FurtherSeeds>> {
-    let seeds = &Seeds::for_bug(subject, bug, batch)?;
+    let seeds = &*seeds::for_bug(subject, bug, batch)?;
     let search = Search { subject, bug, goal: Goal::OnlyBug, seeds, first_seed, batch };
     let evidence = search.run(|evidence, _| evidence.failing.is_none() && evidence.runs < MIN_SEEDS)?.evidence;
     Ok(evidence.failing.map(|failing| failed(&failing, failing.save_derived(subject, original, bug, &*batch.observer))))

@@ -7,7 +7,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `scenario`, `seeds` | what is searched |
+//! | `scenario` | what is searched |
 //! | `evidence` | whether the runs could have shown the bug |
 //! | `changes` | whether the scenario has become milder |
 //! | `forbidden` | whether the programs can still print the line that showed the bug |
@@ -18,13 +18,12 @@
 
 pub(crate) mod budget;
 pub(crate) mod changes;
-pub(crate) mod corpus;
+pub mod corpus;
 pub(crate) mod evidence;
 pub(crate) mod forbidden;
 pub(crate) mod functions;
 pub(crate) mod sample;
 pub(crate) mod scenario;
-pub(crate) mod seeds;
 
 use std::ops::ControlFlow;
 use std::slice;
@@ -44,8 +43,8 @@ use crate::exec::batch::Batch;
 use crate::exec::pool::sample::Sample;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::{Run, RunResult, Side};
+use crate::sweep::seeds::Seeds;
 use evidence::{Evidence, Goal, RunClass};
-use seeds::Seeds;
 
 /// The number of runs that are handed to the workers at once.
 const RUNS_PER_BATCH: u64 = 1_000;
@@ -57,7 +56,7 @@ pub(crate) struct Search<'s, 'a> {
     /// The table `[replay]` of the saved run, which describes the bug and the sweep that found it.
     pub bug: &'s Replay,
     pub goal: Goal,
-    pub seeds: &'s Seeds,
+    pub seeds: &'s dyn Seeds,
     pub first_seed: u64,
     pub batch: &'s Batch,
 }

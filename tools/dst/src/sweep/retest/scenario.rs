@@ -1,17 +1,14 @@
 //! The scenario that is searched for a saved bug.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::Result;
-use seedbed::scenario::{Draft, Expect, Replay, ScenarioFile, Source};
-use serde::Deserialize;
+use seedbed::scenario::{Draft, Replay, ScenarioFile, Source};
 
 use crate::analysis::shrink::passes::firings;
 use crate::base::exit::BadScenarios;
-use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::catalog::scenarios::{self, Loaded};
-use crate::catalog::test_expectations::TestExpectations;
 
 /// Returns today's version of the scenario from which a saved run was made, if it names one that still exists.
 ///
@@ -50,35 +47,6 @@ pub(crate) fn unpinned(loaded: Loaded<'_>) -> Result<Loaded<'_>> {
     file.preemptions = None;
     file.replay = None;
     file.run.remove(firings::KEY);
-    let draft = Draft::new(Source::new(path, &file.to_string()));
-    Ok(scenarios::load_derived(&draft, loaded).map_err(BadScenarios::from)?)
-}
-
-/// Gives the scenario of a test the expectations that its `dst-test.toml` has today. Any other scenario is returned as
-/// it is, and so is that of a test without such a file.
-///
-/// # Errors
-///
-/// If that file is invalid.
-pub(crate) fn with_test_expectations(loaded: Loaded<'_>) -> Result<Loaded<'_>> {
-    #[derive(Deserialize)]
-    struct TestSystem {
-        directory: PathBuf,
-        #[serde(default)]
-        tests: Vec<String>,
-    }
-
-    if loaded.scenario.system() != programs::TEST || loaded.frozen().is_some() {
-        return Ok(loaded);
-    }
-    let path = loaded.scenario.path();
-    let mut file = ScenarioFile::read(path, loaded.scenario.source())?;
-    let Ok(TestSystem { directory, tests }) = file.system.clone().try_into() else { return Ok(loaded) };
-    let expect = TestExpectations::load(&Path::new(".").join(directory).canonicalize().unwrap_or_default())?.of(&tests);
-    if expect == Expect::default() || expect == file.expect {
-        return Ok(loaded);
-    }
-    file.expect = expect;
     let draft = Draft::new(Source::new(path, &file.to_string()));
     Ok(scenarios::load_derived(&draft, loaded).map_err(BadScenarios::from)?)
 }

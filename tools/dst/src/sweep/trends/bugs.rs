@@ -18,7 +18,7 @@ use crate::base::seeds::SeedSet;
 /// The state of a bug at the last commit, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum State {
+pub enum State {
     /// No earlier commit showed it.
     New,
     /// It was fixed, and the last commit shows it again.
@@ -31,7 +31,7 @@ pub(crate) enum State {
 
 /// A bug over all commits. This is a stable interface: fields may be added, but are never renamed.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Bug {
+pub struct Bug {
     pub system: String,
     pub signature: String,
     pub state: State,
@@ -64,7 +64,7 @@ pub(crate) struct Bug {
 
 /// What the sweeps of one commit say of a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Mark {
+pub enum Mark {
     /// No run could have shown it.
     Untested,
     NotSeen,
@@ -73,7 +73,7 @@ pub(crate) enum Mark {
 
 /// The commits after the last one that showed a bug.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Absence {
+pub struct Absence {
     /// How many of them had runs that could have shown it.
     pub commits: u64,
     /// The distinct seeds of these runs.
@@ -93,7 +93,7 @@ pub(crate) struct Absence {
 /// Why sweeps add no evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Obstacle {
+pub enum Obstacle {
     /// Its scenarios were removed, or are not swept.
     NotSwept,
     /// It counts as known or declared, other failures come first, or the sweep missed a canary.

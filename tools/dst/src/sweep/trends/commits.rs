@@ -19,7 +19,7 @@ pub(crate) struct Commit {
 /// Names a commit. JSON has only the hash.
 #[derive(Clone, Debug, Serialize)]
 #[serde(transparent)]
-pub(crate) struct CommitId {
+pub struct CommitId {
     /// As in [`Revision`](crate::base::build::Revision).
     pub hash: String,
     /// When it was committed, or else first swept, in seconds since 1970.

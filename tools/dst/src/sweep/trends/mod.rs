@@ -57,7 +57,7 @@ impl Trends {
 
 /// The part of the trends that appears in the summary of one sweep. It ignores commits after that of the sweep.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Context {
+pub struct Context {
     /// The bugs of the sweep, and those of its systems that have just become fixed or still lack evidence.
     pub bugs: Vec<Bug>,
     /// What could not be read or written, one line each.

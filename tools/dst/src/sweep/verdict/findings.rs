@@ -14,7 +14,7 @@ use crate::sweep::summary::Summary;
 const MAX_EXPLANATION: usize = 4 * text::WIDTH;
 
 /// One reason for which a scenario does not pass.
-pub(crate) struct Finding<'a> {
+pub struct Finding<'a> {
     pub scenario: &'a str,
     pub topic: Topic,
     /// The verdict of a sweep with only this finding.
@@ -28,7 +28,7 @@ pub(crate) struct Finding<'a> {
 
 /// The headings under which findings are reported.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Topic {
+pub enum Topic {
     UnmetExpectation,
     Vacuous,
     Skipped,
@@ -50,7 +50,7 @@ impl Topic {
 
 impl Summary {
     /// All findings, grouped by topic.
-    pub(crate) fn findings(&self) -> Vec<Finding<'_>> {
+    pub fn findings(&self) -> Vec<Finding<'_>> {
         let mut all = Vec::new();
         for unmet in &self.unmet {
             let fails = unmet.shortfall.consequence == Consequence::Fails;

@@ -14,7 +14,7 @@ use crate::base::text::{count, grouped};
 /// How a sweep ended. JSON has these names in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum SweepVerdict {
+pub enum SweepVerdict {
     /// All runs passed, and all enforced expectations were met.
     Pass,
     /// The planted bug of a `--canary` was not found.
@@ -41,7 +41,7 @@ pub(crate) enum SweepVerdict {
 
 impl SweepVerdict {
     /// The exit code.
-    pub(crate) fn exit(self) -> Exit {
+    pub fn exit(self) -> Exit {
         match self {
             SweepVerdict::Pass => Exit::Passed,
             SweepVerdict::Unknown | SweepVerdict::TooLittleTested | SweepVerdict::Vacuous => Exit::Inconclusive,
@@ -99,7 +99,7 @@ pub(crate) fn counted<'a>(failures: impl IntoIterator<Item = &'a Failure>, unmet
 
 impl Summary {
     /// The verdict, which is the first that applies.
-    pub(crate) fn verdict(&self) -> SweepVerdict {
+    pub fn verdict(&self) -> SweepVerdict {
         if self.nondeterministic + self.harness_failures > 0 || !self.errors.is_empty() {
             SweepVerdict::HarnessFailed
         } else if self.bad_scenario.is_some() {
@@ -211,7 +211,7 @@ impl Summary {
     }
 
     /// The last line of `--json`: the summary with its verdict.
-    pub(crate) fn line(&self) -> impl Serialize {
+    pub fn line(&self) -> impl Serialize {
         #[derive(Serialize)]
         struct Line<'a> {
             #[serde(flatten)]

@@ -41,6 +41,7 @@ mod start;
 #[path = "../../../../../sim/seedbed/tests/it/scenario/store.rs"]
 mod store;
 mod suites;
+mod surface;
 mod sweep;
 mod system;
 mod tcp;

@@ -7,7 +7,7 @@ mod turns;
 use protocols::{Call, Codecs, Connection, Part, Side};
 
 fn codecs() -> &'static dyn Codecs {
-    seedbed_programs::Plugin.as_ref()
+    &program_systems::Libraries
 }
 
 /// The parts that the writes on one connection give, without the routine ones.

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::existing_tests::suite::TEST;
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{TestCounts, Witness, refuse, time_out_setup, with_evidence};
 use seedbed::time;
 use serde::{Deserialize, Serialize};
-use seedbed::existing_tests::suite::TEST;
 
 use super::execution::{Executed, Incomplete, TIMEOUT, WHOLE_SUITE, execute};
 use super::junit::Test;

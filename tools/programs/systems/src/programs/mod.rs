@@ -8,10 +8,10 @@ mod declared;
 use std::any::Any;
 use std::collections::BTreeMap;
 
+use seedbed::existing_tests::suite::ORACLE;
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{ObligationKind, Swarm, skip_smoke_test};
 use seedbed::{Client, Date, Manifest, NoArgs, Phase, System, Topology};
-use seedbed::existing_tests::suite::ORACLE;
 
 use crate::applications;
 use crate::image::Image;

@@ -19,15 +19,15 @@ mod workloads;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use runner::Runner;
 use schemars::JsonSchema;
+use seedbed::existing_tests::{MARKS, NAME, START, variables};
 use seedbed::host::{Executables, Places};
 use seedbed::scenario::Diagnostic;
 use seedbed::{Manifest, NoArgs, Phase, System, Topology};
 use seedbed_linux::program::{Executable, Program};
 use serde::{Deserialize, Serialize};
 use toolchains::build::GoCommand;
-use runner::Runner;
-use seedbed::existing_tests::{MARKS, NAME, START, variables};
 
 use crate::servers::{HistoryFitsModel, Printed, TransactionsAreIsolated};
 use crate::violations;

@@ -5,9 +5,9 @@
 
 use std::sync::LazyLock;
 
+use crate::test::runner::{GoState, Runner, go_event, resumed_go_test};
 use regex_lite::Regex;
 use seedbed::system::{Evidence, TestCounts, Witness};
-use crate::test::runner::{GoState, Runner, go_event, resumed_go_test};
 
 /// `=== 1 failed, 2 passed in 0.01s ===`
 static PYTEST: LazyLock<Regex> =

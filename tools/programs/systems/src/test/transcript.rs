@@ -9,10 +9,10 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use crate::test::runner::{GoState, Runner, go_event, resumed_go_test};
 use check::sort;
 use regex_lite::Regex;
 use seedbed::existing_tests::output::{OutputPart, OutputParts};
-use crate::test::runner::{GoState, Runner, go_event, resumed_go_test};
 
 use super::excerpt::Excerpt;
 

@@ -6,14 +6,14 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use crate::test::runner::{Ending, ExitingThread, Judge, Runner, Verdict};
+use seedbed::existing_tests::{FAILED, LEAKED, PANICKED, name_of_tests};
 use seedbed::history::{self, Op};
 use seedbed::sync::oneshot;
 use seedbed::system::{Excuse, Witness, note_excuse, note_skipped, with_evidence};
 use seedbed::{Client, NoArgs};
 use seedbed_linux::program::Child;
 use serde::Serialize;
-use crate::test::runner::{Ending, ExitingThread, Judge, Runner, Verdict};
-use seedbed::existing_tests::{FAILED, LEAKED, PANICKED, name_of_tests};
 
 use super::cluster::TestCluster;
 use super::results::Results;

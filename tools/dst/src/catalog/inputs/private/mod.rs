@@ -93,14 +93,14 @@ pub(crate) fn find(inputs: &Inputs) -> Private {
 }
 
 /// Whether one file of this host is private.
-pub(crate) fn is_private(file: &Path) -> bool {
+pub fn is_private(file: &Path) -> bool {
     let mut inputs = Inputs { places: Places::current(), ..Inputs::default() };
     inputs.files.note_read(file, "");
     file.exists() && !find(&inputs).files.is_empty()
 }
 
 /// Whether Git publishes the contents of a file.
-pub(crate) fn is_published(file: &Path) -> bool {
+pub fn is_published(file: &Path) -> bool {
     let Ok(file) = file.canonicalize() else { return false };
     Repositories::ask(&canonical(&Places::current().project), [file.as_path()]).publishes(&file)
 }

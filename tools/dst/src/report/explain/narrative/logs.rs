@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use regex_lite::Regex;
-use seedbed::trace::{Kind, Payload, Record};
 use seedbed::existing_tests::output::{OutputPart, OutputParts};
+use seedbed::trace::{Kind, Payload, Record};
 
 use super::facts::Facts;
 use super::groups::{Group, group_by, interleave, shape, singletons};

@@ -9,9 +9,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedbed::trace::Kind;
 use seedbed::existing_tests::MARKS;
 use seedbed::existing_tests::suite::is_suite_failure;
+use seedbed::trace::Kind;
 
 use super::application::Application;
 use super::assertion::Assertion;

@@ -11,8 +11,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use protocols::{Content, Part};
-use seedbed::trace::{Kind, Message, Payload, Record};
 use seedbed::existing_tests::MARKS;
+use seedbed::trace::{Kind, Message, Payload, Record};
 
 use super::facts::Facts;
 use super::groups::{Group, group_and_mix, group_by, interleave, singletons};

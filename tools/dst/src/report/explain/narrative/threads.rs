@@ -5,8 +5,8 @@
 //! is its location in the source code, if that is known.
 
 use check::sort;
-use seedbed::trace::{Goroutines, Payload, Preemption, Record};
 use seedbed::existing_tests::is_test_failure;
+use seedbed::trace::{Goroutines, Payload, Preemption, Record};
 
 use super::facts::Facts;
 use super::groups::{Group, singletons};

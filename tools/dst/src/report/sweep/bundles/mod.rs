@@ -54,7 +54,7 @@ const MAX_PER_FAILURE: usize = 5;
 const PARTIAL: &str = "The run terminates its process or exceeds a limit: its trace and its history are partial.";
 
 /// Where the bundles go.
-pub(crate) struct Bundles {
+pub struct Bundles {
     directory: PathBuf,
     /// Whether a bundle also gets the smallest scenario with its failure.
     shrinks: bool,
@@ -147,7 +147,7 @@ impl Bundles {
     /// # Errors
     ///
     /// If the bundle cannot be written.
-    pub(crate) fn write_one(
+    pub fn write_one(
         &self,
         failure: &mut Failure,
         subject: &RunSubject<'_>,
@@ -212,12 +212,7 @@ impl Bundles {
     /// # Errors
     ///
     /// If the bundle cannot be written.
-    pub(crate) fn write_early(
-        &self,
-        failure: &Failure,
-        subjects: &[RunSubject<'_>],
-        batch: Option<&Batch>,
-    ) -> Result<()> {
+    pub fn write_early(&self, failure: &Failure, subjects: &[RunSubject<'_>], batch: Option<&Batch>) -> Result<()> {
         let destination = self.directory.join(directory_name(failure));
         let mut early = self.early.borrow_mut();
         let Some(subject) = subject_of(failure, subjects) else { return Ok(()) };

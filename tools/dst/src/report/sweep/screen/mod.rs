@@ -18,15 +18,21 @@ use owo_colors::OwoColorize;
 use crate::base::command_line::{CommandLine, DST};
 use crate::base::exit::Exit;
 use crate::base::lines::Lines;
-use crate::base::text::{count, grouped, quoted, short};
+use crate::base::text::{count, grouped, quoted};
 use crate::catalog::registry::Registry;
 use crate::report::{checked, table, unmatched};
 use crate::sweep::summary::{ScenarioRow, Summary};
 
-/// The summary in `width` columns.
-pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbose: bool) -> Lines {
+/// The summary in `width` columns. `remarks` are the sections that the kinds of test add.
+pub(crate) fn text(
+    summary: &Summary,
+    remarks: &[String],
+    registry: &Registry<'_>,
+    width: usize,
+    is_verbose: bool,
+) -> Lines {
     let mut sections = failures::sections(summary, width, is_verbose);
-    sections.extend(work_done(summary, registry, width, is_verbose).into_iter().map(Lines::from));
+    sections.extend(work_done(summary, remarks, registry, width, is_verbose).into_iter().map(Lines::from));
 
     // What the user should do next, and the verdict.
     sections.extend(is_verbose.then(|| unexercised::text(&summary.unexercised, width).into()));
@@ -38,13 +44,18 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
 }
 
 /// The sections on what the sweep has done.
-fn work_done(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbose: bool) -> Vec<String> {
+fn work_done(
+    summary: &Summary,
+    remarks: &[String],
+    registry: &Registry<'_>,
+    width: usize,
+    is_verbose: bool,
+) -> Vec<String> {
     let mut sections = vec![systems::text(summary, width)];
     // A swarm examines crash states in a few of its runs, although nobody has asked for an exhaustive search.
     let crash_states = summary.crash_states.filter(|states| is_verbose || states.runs == summary.counts.runs);
     sections.extend(crash_states.map(|states| format!("{states}\n")));
-    sections.extend(maelstrom_figures(summary));
-    sections.extend(idle_partitions(summary));
+    sections.extend_from_slice(remarks);
     for row in &summary.scenarios {
         if row.tests_a_release() {
             sections.push(scope::guarantees(row, width));
@@ -67,7 +78,7 @@ fn work_done(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbos
 }
 
 /// The sections that follow the results of `dst test`: the bugs of earlier commits, and the code coverage.
-pub(crate) fn after_tests(summary: &Summary, width: usize) -> String {
+pub fn after_tests(summary: &Summary, width: usize) -> String {
     let is_verbose = false;
     let mut sections = vec![failures::absent_bugs(summary, failures::MAX_ABSENT)];
     sections.extend(summary.code_coverage.iter().flat_map(|all| code_coverage::sections(all, width, is_verbose)));
@@ -113,37 +124,6 @@ fn list_requests(title: &str, names: &[String], is_verbose: bool) -> String {
         }
         _ => format!("  {title}:\n    {}\n", names.join("\n    ")),
     }
-}
-
-/// For Maelstrom scenarios, the figures by which the Gossip Glomers challenges are graded, under Maelstrom's names for
-/// them.
-fn maelstrom_figures(summary: &Summary) -> Option<String> {
-    let rows = summary.scenarios.iter().filter(|row| row.system == "maelstrom");
-    // Maelstrom's Kafka client commits the offsets of a poll within the same operation.
-    let commits = |row: &ScenarioRow| row.counters.get("op.commit_offsets.ok").copied().unwrap_or(0);
-    let operations: u64 = rows.map(|row| row.operations() - commits(row)).sum();
-    if operations == 0 {
-        return None;
-    }
-    let sent = summary.counters.get("maelstrom.sent")?;
-    let mut text = format!("msgs-per-op {:.2} among the servers", *sent as f64 / operations as f64);
-    if let Some(system) = summary.systems.get("maelstrom")
-        && let Some(consistency) = &system.metrics.consistency
-        && consistency.latency_ns.count > 0
-    {
-        let latency = &consistency.latency_ns;
-        text += &format!("; stable-latencies: median {}, maximum {}", short(latency.p50), short(latency.max));
-    }
-    Some(text + "\n")
-}
-
-/// Notes that the partitions of a Maelstrom scenario have had no effect, which is no mistake of its nodes.
-fn idle_partitions(summary: &Summary) -> Option<String> {
-    let is_idle = |row: &ScenarioRow| {
-        let has_occurred = |counter: &str| row.counters.get(counter).is_some_and(|count| *count > 0);
-        row.system == "maelstrom" && has_occurred("rule.partition") && !has_occurred("net.partitioned")
-    };
-    summary.scenarios.iter().any(is_idle).then(|| "the partitions stopped no message\n".to_owned())
 }
 
 /// A count that has a colour unless it is zero.

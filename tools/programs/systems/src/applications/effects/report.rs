@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use seedbed::attempt::Attempt;
-use seedbed::system::{ObligationKind, Witness, note_attempts, note_effects, with_evidence};
 use seedbed::existing_tests::suite::EFFECT;
+use seedbed::system::{ObligationKind, Witness, note_attempts, note_effects, with_evidence};
 
 use super::{Difference, Expectation, Table};
 use crate::servers::config::params::Params;

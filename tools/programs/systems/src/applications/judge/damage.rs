@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use seedbed::attempt::{Attempt, RunOver};
-use serde::{Deserialize, Serialize};
 use seedbed::existing_tests::suite::WRONG_EFFECT;
+use serde::{Deserialize, Serialize};
 
 use super::Judge;
 use crate::applications::effects::{self, Difference, Table};

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use seedbed::attempt::{Attempt, RunOver};
+use seedbed::existing_tests::suite::EFFECT;
 use seedbed::system::{Excuse, Witness, note_excuse, with_evidence};
 use serde::{Deserialize, Serialize};
-use seedbed::existing_tests::suite::EFFECT;
 
 use super::damage::{Damage, describe_wait};
 use super::{Hold, Judge};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use seedbed::NodeId;
 use seedbed::attempt::{Attempt, Race, RunOver};
-use seedbed::system::{Excuse, note_excuse, note_skipped};
 use seedbed::existing_tests::suite::EFFECT;
+use seedbed::system::{Excuse, note_excuse, note_skipped};
 
 use super::driver::Driver;
 use super::interleaving::Interleaving;

@@ -1,8 +1,8 @@
 //! The keys `variables`, `variables_file` and `env_file`, whose values lie outside the scenario and may be secret.
 
+use crate::environment::{References, Resolved, RoleReferences};
 use seedbed::scenario::Diagnostic;
 use seedbed_linux::program::{Program, read_host_file};
-use toolchains::environment::{References, Resolved, RoleReferences};
 
 use super::no_effect;
 use super::params::Params;

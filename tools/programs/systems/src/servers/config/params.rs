@@ -5,12 +5,12 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::environment::Resolved;
 use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{Release, note_release, refuse, setup_time_left};
 use seedbed::{NodeId, node, rand};
 use serde::{Deserialize, Serialize};
-use toolchains::environment::Resolved;
 
 use super::connect::Connect;
 use super::events::{self, Event, Pattern};

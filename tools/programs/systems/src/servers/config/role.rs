@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use crate::environment::EnvFile;
 use check::jepsen::Model;
 use schemars::JsonSchema;
 use seedbed::Time;
 use seedbed::scenario::Diagnostic;
 use seedbed_linux::program::{BuildOptions, Executable};
 use serde::{Deserialize, Serialize};
-use toolchains::environment::EnvFile;
 
 use super::connect::Connect;
 use super::dependencies::Condition;

@@ -4,12 +4,12 @@
 //! injects its faults into the running test.
 
 use seedbed::control::{Choice, Control, Rules};
+use seedbed::existing_tests::{AWAIT, NAME};
 use seedbed::scenario::Diagnostic;
 use seedbed::system::Swarm;
 use seedbed::{Manifest, NoArgs, System, Topology};
 use seedbed_linux::program::Executable;
 use toml::{Table, Value, toml};
-use seedbed::existing_tests::{AWAIT, NAME};
 
 use super::nodes::TEST_NODE;
 use super::protocol::{Faults, SwarmSettings};

@@ -11,10 +11,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::control::{self, Awaits, Connection, Control, ThreadState, between_steps};
+use seedbed::existing_tests::{HUNG, PATIENCE_ENDED};
 use seedbed::history::{self, Entry, History, Op};
 use seedbed::system::quiet_time_left;
 use seedbed::{NodeId, Time, event, metric, node, time};
-use seedbed::existing_tests::{HUNG, PATIENCE_ENDED};
 
 use super::TestCluster;
 use crate::servers::Printed;

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use seedbed::attempt::fail_as_vacuous;
 use seedbed::control::{self, Awaits, Rules, between_steps};
+use seedbed::existing_tests::{AWAIT, FAULT_POINTS_BEGAN, SETUP_ENDED};
 use seedbed::fault_points::{self, Await, Settings};
 use seedbed::{NodeId, event, node, time};
 use toml::Table;
-use seedbed::existing_tests::{AWAIT, FAULT_POINTS_BEGAN, SETUP_ENDED};
 
 use super::nodes::{PORT_TIMEOUT, await_condition};
 use super::{TestCluster, message_names};

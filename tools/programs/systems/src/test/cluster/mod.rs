@@ -33,6 +33,7 @@ use std::pin::Pin;
 use std::rc::{Rc, Weak};
 
 use seedbed::control::{Rules, between_steps};
+use seedbed::existing_tests::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, FAILED, protocol_mismatch};
 use seedbed::fs::FileSystem;
 use seedbed::history::{Op, now_ns};
 use seedbed::sync::Notify;
@@ -43,7 +44,6 @@ use seedbed::system::{
 use seedbed::{Time, event, node, task};
 use seedbed_linux::program::{Replies, handle_requests};
 use serde_json::{Value, json};
-use seedbed::existing_tests::{CLUSTER_BEGAN, CLUSTER_PROTOCOL, FAILED, protocol_mismatch};
 
 use super::Params;
 use crate::servers::{Printed, PrintedHistory};

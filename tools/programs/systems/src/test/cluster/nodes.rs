@@ -6,12 +6,12 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use seedbed::control::{self, Control, between_steps};
+use seedbed::existing_tests::NAME;
+use seedbed::existing_tests::output::labelled;
 use seedbed::fs::FileSystem;
 use seedbed::system::TARGET_KEYWORDS;
 use seedbed::{NodeId, history, time};
 use seedbed_linux::program::Program;
-use seedbed::existing_tests::NAME;
-use seedbed::existing_tests::output::labelled;
 
 use super::calls::Mailbox;
 use super::faults::Draws;
