@@ -1,5 +1,5 @@
-//! Helpers for Markdown reports: code spans and code blocks that no text can break out of, and a page whose size is
-//! limited.
+//! Helpers for reports in Markdown and HTML: escapes, code spans and code blocks that no text can break out of, and a
+//! page whose size is limited.
 
 use seedbed::trace::escape;
 
@@ -89,6 +89,24 @@ fn fenced(text: &str, least: usize) -> (String, String) {
     (text, "`".repeat(least.max(longest + 1)))
 }
 
+/// Escapes text for HTML, including attributes.
+pub(crate) fn escaped(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '&' => escaped += "&amp;",
+            '<' => escaped += "&lt;",
+            '>' => escaped += "&gt;",
+            '"' => escaped += "&quot;",
+            '\'' => escaped += "&#39;",
+            // Control characters are not allowed in XML.
+            c if c.is_control() && c != '\n' => escaped.push('\u{fffd}'),
+            c => escaped.push(c),
+        }
+    }
+    escaped
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -101,6 +119,11 @@ mod tests {
         assert_eq!(code("a\n\n# b\r"), r"`a  # b\u000d`");
         assert_eq!(block("text", "```"), "````text\n```\n````\n");
         assert!(!block("text", &"`".repeat(300)).contains(&"`".repeat(MAX_BACKTICKS + 1)));
+    }
+
+    #[test]
+    fn no_text_becomes_html() {
+        assert_eq!(escaped("a&b<c>\"d'\u{1}"), "a&amp;b&lt;c&gt;&quot;d&#39;\u{fffd}");
     }
 
     #[test]

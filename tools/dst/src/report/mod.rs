@@ -4,7 +4,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `table`, `metrics`, `unmatched` | tables, the lines of metrics, and the replies that matched no pattern |
-//! | `markup` | code spans, blocks and pages of Markdown, for any text |
+//! | `markup` | code spans, blocks and pages of Markdown, and the escapes of HTML, for any text |
 //! | `checked` | what a sweep has checked, and the excuses that it has used |
 //! | `run` | one run: header, trace, result |
 //! | `file_systems` | where a failure that needs a power loss still occurs |

@@ -5,7 +5,8 @@
 
 use seedbed::check::transactions::{Cycle, Involved};
 
-use super::linearization::{AXIS_HEIGHT, BASELINE, Clock, escaped, grid_line, sorted};
+use super::linearization::{AXIS_HEIGHT, BASELINE, Clock, grid_line, sorted};
+use crate::report::markup::escaped;
 
 // All lengths are in pixels.
 const COLUMN_WIDTH: usize = 90;

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use seedbed::Time;
 use seedbed::history::{Ended, Line};
 
-use super::linearization::escaped;
 use super::spans::{self, SpanKind};
 use crate::base::text::{clipped, short};
 use crate::exec::recording::Recording;
+use crate::report::markup::escaped;
 use crate::report::windows;
 
 /// The edges of the plot, in pixels.

@@ -12,6 +12,8 @@ use std::collections::BTreeSet;
 use seedbed::Stamp;
 use seedbed::check::linearizable::{Explanation, Step};
 
+use crate::report::markup::escaped;
+
 /// Width of a column, and of the names to the left, in pixels.
 const COLUMN_WIDTH: usize = 30;
 const NAMES_WIDTH: usize = 90;
@@ -247,24 +249,6 @@ fn truncate(text: &str, letters: usize) -> String {
     if begin.is_empty() { begin } else { begin + "…" }
 }
 
-/// Escapes text for HTML, including attributes.
-pub(crate) fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => escaped += "&amp;",
-            '<' => escaped += "&lt;",
-            '>' => escaped += "&gt;",
-            '"' => escaped += "&quot;",
-            '\'' => escaped += "&#39;",
-            // Control characters are not allowed in XML.
-            c if c.is_control() && c != '\n' => escaped.push('\u{fffd}'),
-            c => escaped.push(c),
-        }
-    }
-    escaped
-}
-
 #[cfg(test)]
 mod tests {
     use seedbed::check::linearizable::{Linearizability, Operation, Outcome, check};
@@ -305,7 +289,6 @@ mod tests {
         let page = html(&explanation("</svg><script>alert('x')</script>\u{7}&"), &virtual_time);
         assert!(!page.contains("<script>") && page.contains("&lt;script&gt;"), "{page}");
         assert_eq!(page.matches("</svg>").count(), 1);
-        assert_eq!(escaped("a&b<c>\"d'\u{1}"), "a&amp;b&lt;c&gt;&quot;d&#39;\u{fffd}");
     }
 
     #[test]

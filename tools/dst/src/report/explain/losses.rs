@@ -8,9 +8,9 @@ use seedbed::history::Line;
 use seedbed::trace::{Payload, Unsynced};
 
 use super::damage::Damage;
-use super::linearization::escaped;
 use crate::base::text;
 use crate::exec::recording::Recording;
+use crate::report::markup::escaped;
 
 /// The page lists this many losses of each crash.
 const MAX_LISTED: usize = 50;

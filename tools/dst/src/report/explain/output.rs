@@ -3,9 +3,9 @@
 use seedbed::Stamp;
 use seedbed::trace::{OutputStream, Payload, Record};
 
-use super::linearization::escaped;
 use crate::base::text;
 use crate::exec::recording::Recording;
+use crate::report::markup::escaped;
 
 /// The number of last lines that the page lists for each node. The earlier ones can be found with the page's event
 /// filter.

@@ -5,12 +5,13 @@ use seedbed::check::Details;
 use seedbed::{Outcome, Report, Stamp};
 
 use super::cycle;
-use super::linearization::{self, Clock, escaped, virtual_time};
+use super::linearization::{self, Clock, virtual_time};
 use super::narrative::Narrative;
 use super::pack::pack;
 use super::{latency, losses, output};
 use crate::base::text;
 use crate::exec::recording::Recording;
+use crate::report::markup::escaped;
 
 const PAGE: &str = include_str!("page/page.html");
 const NARRATIVE: &str = include_str!("page/narrative.html");

@@ -4,7 +4,7 @@ use seedbed::Stamp;
 
 use super::{Chart, fault_time};
 use crate::base::text::short;
-use crate::report::explain::linearization::escaped;
+use crate::report::markup::escaped;
 
 /// The edges of the plot, in pixels.
 const LEFT: f64 = 48.0;

@@ -3,7 +3,7 @@
 use check::sort;
 
 use super::words;
-use crate::report::explain::linearization::escaped;
+use crate::report::markup::escaped;
 use crate::sweep::trends::bugs::Mark;
 use crate::sweep::trends::commits::Commit;
 

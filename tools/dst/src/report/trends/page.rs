@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::chart::{self, Series};
 use super::words::{self, STATES, number};
 use crate::base::text;
-use crate::report::explain::linearization::escaped;
+use crate::report::markup::escaped;
 use crate::sweep::trends::Trends;
 use crate::sweep::trends::bugs::{Bug, State};
 use crate::sweep::trends::commits::{Commit, CommitId, Measured};

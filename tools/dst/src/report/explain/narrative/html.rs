@@ -2,7 +2,7 @@
 
 use super::emphasis;
 use super::sentences::Sentence;
-use crate::report::explain::linearization::escaped;
+use crate::report::markup::escaped;
 use seedbed::trace::escape;
 
 /// Renders a sentence as a list item, a click on which selects its event.
