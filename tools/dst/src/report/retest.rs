@@ -1,56 +1,25 @@
 //! The answer of `dst retest`, with its evidence.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use owo_colors::OwoColorize;
-use seedbed::Failure;
 use seedbed::scenario::Replay;
 use seedbed::system::Excuse;
 use serde_json::json;
 
 use crate::analysis::rate::{self, Rate};
-use crate::base::command_line::CommandLine;
 use crate::base::exit::Exit;
 use crate::base::lines::Lines;
 use crate::base::text::{self, WIDTH, count};
 use crate::report::checked;
 use crate::report::highlighted;
-use crate::sweep::retest::budget::{self, Lack, Rest};
+use crate::sweep::retest::answer::{Answer, Doubt, Failed, Unfinished};
+use crate::sweep::retest::budget::{self, Lack};
 use crate::sweep::retest::sample::{OtherScenario, Sampled};
 use crate::sweep::summary::Summary;
 
 /// The most warnings that the text shows.
 const MAX_WARNINGS: usize = 3;
-
-/// Whether a bug is fixed.
-pub(crate) enum Answer {
-    Fixed,
-    /// A seed has the bug, or has hung.
-    Fails(Failed),
-    /// No seed has failed, but a sweep of them would, for the given reason.
-    UnmetExpectation(String),
-    /// The runs allow no conclusion, for the given reason.
-    Inconclusive(String),
-    /// No seed has failed, but the budget has ended before the search.
-    Unfinished(Unfinished),
-}
-
-/// What a complete search would take.
-pub(crate) struct Unfinished {
-    pub rest: Rest,
-    /// A value of `--for` with which the whole command should end in time.
-    pub real: Duration,
-}
-
-/// A run of today's code that has failed.
-pub(crate) struct Failed {
-    pub seed: u64,
-    pub failure: Box<Failure>,
-    /// How often today's code has that failure, if that is known.
-    pub rate: Option<Rate>,
-    pub replay: CommandLine,
-}
 
 /// The functions that the failing run has reached, and that today's runs do not.
 pub(crate) struct Unreached {
@@ -129,7 +98,9 @@ impl Retested {
                 let is_same = self.bug.failure.as_ref().is_none_or(|signature| *signature == failed.failure.signature);
                 failed.conclusion(if is_same { "STILL FAILS" } else { "FAILS IN ANOTHER WAY" })
             }
-            Answer::Inconclusive(why) => format!("INCONCLUSIVE: {why}").yellow().to_string(),
+            Answer::Inconclusive(doubt) => {
+                format!("INCONCLUSIVE: {}", self.why_inconclusive(doubt)).yellow().to_string()
+            }
             Answer::Unfinished(it) => format!("INCONCLUSIVE: {}", self.why_unfinished(it)).yellow().to_string(),
         };
         text += &format!("{}\n", conclusion.bold());
@@ -148,6 +119,39 @@ impl Retested {
         let before = if self.before.failed > 0 { format!("was {}, ", self.before.share()) } else { String::new() };
         let unit = if self.bug.request.is_some() { " at each fault point" } else { "" };
         format!("{seeds} failed ({before}now below {}{unit})", rate::upper_bound(self.trials))
+    }
+
+    fn why_inconclusive(&self, doubt: &Doubt) -> String {
+        let passed = count(self.passed, "seed");
+        let elsewhere = |scenario: &str, why: &str| format!("`{scenario}` had the bug too, and {why}");
+        match doubt {
+            Doubt::UnknownRate => format!(
+                "{passed} passed, but the old rate of the bug is unknown; name the run as the sweep did, on the same \
+                 machine, or use its bundle"
+            ),
+            Doubt::LostOriginal(path) => format!(
+                "{passed} passed, but only the original scenario can show a fix; run this command where `{path}` exists"
+            ),
+            Doubt::Milder(why) => {
+                format!("no seed failed, but {why} when the bug was found; undo that, or find the bug again with it")
+            }
+            Doubt::Interrupted => format!("{passed} passed before the interruption"),
+            Doubt::NoEvidence(why) => why.clone(),
+            Doubt::SkippedWitness(it) => format!("{it} only in some runs, and the others may have had the bug"),
+            Doubt::SkippedPoints(points) => format!(
+                "no seed failed, but {} that had a verdict can no longer be tried; adapt the tests to the edit",
+                count(*points as u64, "fault point")
+            ),
+            Doubt::MissingSites => {
+                let help = "if the fix has removed them on purpose, repeat this command with a --label";
+                format!("no seed failed, but the test has lost kinds of fault point; {help}")
+            }
+            Doubt::MissingScenario(scenario) => {
+                elsewhere(scenario, "it is missing; if that is on purpose, repeat this command with a --label")
+            }
+            Doubt::UnfinishedSample(scenario) => elsewhere(scenario, "its sample is not complete"),
+            Doubt::InconclusiveSample { scenario, why } => elsewhere(scenario, why),
+        }
     }
 
     fn why_unfinished(&self, Unfinished { rest, real }: &Unfinished) -> String {
@@ -247,9 +251,9 @@ impl Retested {
                 object["reason"] = json!(why);
             }
             Answer::Fails(failed) => failed.add_to(&mut object),
-            Answer::Inconclusive(why) => {
+            Answer::Inconclusive(doubt) => {
                 object["verdict"] = json!("inconclusive");
-                object["reason"] = json!(why);
+                object["reason"] = json!(self.why_inconclusive(doubt));
             }
             Answer::Unfinished(unfinished) => {
                 object["verdict"] = json!("inconclusive");

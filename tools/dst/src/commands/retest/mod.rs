@@ -8,13 +8,12 @@
 //! 2. It determines the *rate* of the bug: the share of seeds that failed with the `old_code`.
 //! 3. It runs so many seeds on today's code that a bug with that rate would very probably have occurred, and goes on
 //!    for at least [`MIN_SEARCH`], since a partial fix makes a bug rarer.
-//! 4. If no seed has failed, it decides whether the runs justify the `answer` "fixed".
+//! 4. If no seed has failed, it decides whether the runs justify the answer "fixed".
 //!
 //! Two scenarios are involved. The *named* one is the file on the command line. If that was frozen or shrunk, it allows
 //! little variation, so the seeds are taken from the *original* scenario, in which a sweep has found the bug. The
 //! variable `bug` is the table `[replay]` of the saved run: its failure, its rate, and the faults that led to it.
 
-mod answer;
 mod old_code;
 mod samples;
 
@@ -42,13 +41,13 @@ use crate::exec::batch::Batch;
 use crate::exec::subject::RunSubject;
 use crate::exec::worker::capture::Capture;
 use crate::exec::worker::{Workers, death};
-use crate::report::retest::{Answer, Failed, Retested, Unreached};
+use crate::report::retest::{Retested, Unreached};
 use crate::sweep::definition::first_seed_of;
+use crate::sweep::retest::answer::{Answer, Doubt, Effort, Facts, Failed, decide};
 use crate::sweep::retest::budget::{self, Budget, Lack, MIN_SEARCH, Rest};
 use crate::sweep::retest::evidence::{Evidence, Failing, Goal};
 use crate::sweep::retest::{Search, Searched, scenario};
 use crate::sweep::seeds::{self, Seeds};
-use answer::Effort;
 use old_code::Before;
 
 /// With this many known failures, measuring one more costs about as many runs as it saves the search.
@@ -190,7 +189,26 @@ impl<'a> Retest<'a> {
         let changes = self.changes(subject, &bug, &report.measured.host_files)?;
         let answer = match self.failure(search, evidence, samples.failure) {
             Some(failed) => Answer::Fails(failed),
-            None => self.answer_without_failure(search, &searched, before.needed, effort, &changes, &samples.others)?,
+            None => {
+                let unmet = searched.summary.findings().into_iter().find(|it| it.verdict.exit() == Exit::BugFound);
+                let facts = Facts {
+                    evidence,
+                    others: &samples.others,
+                    needed: before.needed,
+                    lost_original: bug.from.as_deref().filter(|_| self.lacks_original(&bug)),
+                    unmet_expectation: unmet.map(|finding| finding.explanation),
+                    why_milder: changes.why_milder.as_deref(),
+                    why_inconclusive: searched.why_inconclusive(),
+                    skipped_witness: evidence.skipped,
+                    skipped_points: evidence.tried_and_skipped_points().1,
+                    has_label: self.args.label.is_some(),
+                    is_interrupted: self.batch.stop.is_interrupted(),
+                    is_out_of_time: self.budget.is_over(),
+                    effort,
+                    elapsed: self.budget.real_time(),
+                };
+                self.answer(search, facts)?
+            }
         };
         let new_failure = match (evidence.new_failure.clone(), new_in_saved_seed) {
             (Some(failing), _) => {
@@ -218,6 +236,21 @@ impl<'a> Retest<'a> {
             summary: searched.summary,
             bug: bug.clone(),
         })
+    }
+
+    /// Decides on the answer. What the old code has skipped too is no obstacle, but finding that out takes runs, so
+    /// they are made only if the answer depends on them.
+    fn answer(&self, search: Search<'_, '_>, mut facts: Facts<'_>) -> Result<Answer> {
+        if matches!(decide(&facts), Answer::Inconclusive(Doubt::SkippedWitness(_)))
+            && self.old_code_skips_too(search, facts.evidence.runs)?
+        {
+            facts.skipped_witness = None;
+        }
+        if matches!(decide(&facts), Answer::Inconclusive(Doubt::SkippedPoints(_))) {
+            facts.skipped_points = self.newly_skipped_points(search, facts.evidence)?;
+        }
+        facts.elapsed = self.budget.real_time();
+        Ok(decide(&facts))
     }
 
     /// A search of today's code.

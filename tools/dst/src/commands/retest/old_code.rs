@@ -127,9 +127,6 @@ impl Retest<'_> {
     /// points, so only those count by which the skipped ones have grown and the tried ones have shrunk.
     pub(super) fn newly_skipped_points(&self, search: Search<'_, '_>, today: &Evidence<'_>) -> Result<usize> {
         let (tried, skipped) = today.tried_and_skipped_points();
-        if skipped == 0 {
-            return Ok(0);
-        }
         let mut newly_skipped = 0;
         let purpose = "some fault points were skipped, so the old code is tried for comparison";
         self.run_old_code(search.subject, search.bug, Points::All, purpose, |old, _| {

@@ -13,7 +13,7 @@ use crate::catalog::saved::file::in_project;
 use crate::catalog::scenarios;
 use crate::commands::kind;
 use crate::exec::subject::RunSubject;
-use crate::report::retest::Failed;
+use crate::sweep::retest::answer::Failed;
 use crate::sweep::retest::evidence::Goal;
 use crate::sweep::retest::sample::{self, OtherScenario, Sampled};
 use crate::sweep::retest::scenario;

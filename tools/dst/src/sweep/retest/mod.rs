@@ -13,9 +13,11 @@
 //! | `forbidden` | whether the programs can still print the line that showed the bug |
 //! | `budget` | how long a search must be, and may be |
 //! | `sample` | the short searches of a shrunk file, and of other scenarios that had the bug |
+//! | `answer` | whether all this shows that the bug is fixed |
 //! | `functions` | the code that runs reach |
 //! | `corpus` | the search for the bug of a corpus entry |
 
+pub(crate) mod answer;
 pub(crate) mod budget;
 pub(crate) mod changes;
 pub mod corpus;
