@@ -5,7 +5,9 @@
 //! | this one | a request, its exchange for a response, and the request that a redirect leads to |
 //! | `target` | paths and URLs |
 //! | `response` | the parser of responses |
+//! | `body` | the decoder of chunked and compressed bodies |
 
+pub(crate) mod body;
 mod response;
 mod target;
 

@@ -1,9 +1,8 @@
 //! The parser of complete HTTP responses. The sections in the comments are those of RFC 9112.
 
-use std::io::Read;
-
-use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use httparse::Status;
+
+use super::body::{Codings, End, elements, join_chunks};
 
 /// A complete response.
 pub(crate) struct Response {
@@ -11,6 +10,7 @@ pub(crate) struct Response {
     /// The status code and the reason phrase, as in `200 OK`.
     status_line: String,
     headers: Vec<(String, String)>,
+    codings: Codings,
     /// The content, without any transfer coding or content coding.
     pub body: String,
     /// Whether only the end of the connection has ended the body. It may then have been cut short.
@@ -54,11 +54,15 @@ impl Response {
         let framing = response.framing(context)?;
         let framed = match framing {
             Framing::Length(len) => bytes.split_at_checked(len).map(|(body, rest)| (body.to_vec(), rest)),
-            Framing::Chunked => join_chunks(bytes)?,
+            Framing::Chunked => match join_chunks(bytes) {
+                (body, End::Complete(rest)) => Some((body, rest)),
+                (_, End::Incomplete) => None,
+                (_, End::Invalid) => return Err(Malformed("the response has an invalid chunk")),
+            },
             Framing::UntilClose if context.is_closed => Some((bytes.to_vec(), &[][..])),
             Framing::UntilClose => None,
         };
-        let Some((body, rest)) = framed else { return Ok(None) };
+        let Some((mut body, rest)) = framed else { return Ok(None) };
         // Old servers end a body with a line break that its length omits (section 2.2).
         if !rest.trim_ascii().is_empty() {
             return Err(Malformed("further bytes follow the response"));
@@ -66,7 +70,9 @@ impl Response {
 
         response.lacks_length = framing == Framing::UntilClose;
         response.keeps_alive &= !context.is_closed;
-        let body = response.decode(body)?;
+        if !response.codings.decompress(&mut body, u64::MAX) {
+            return Err(Malformed("the body of the response cannot be decompressed"));
+        }
         response.body = String::from_utf8_lossy(&body).into_owned();
         Ok(Some(response))
     }
@@ -91,6 +97,7 @@ impl Response {
             status,
             status_line: format!("{status} {}", head.reason.unwrap_or_default()),
             headers: head.headers.iter().map(|field| (field.name.to_owned(), unfold(field.value))).collect(),
+            codings: Codings::of(head.headers),
             body: String::new(),
             lacks_length: false,
             keeps_alive: false,
@@ -103,8 +110,8 @@ impl Response {
         if context.is_head || matches!(self.status, 204 | 304) {
             return Ok(Framing::Length(0));
         }
-        if let Some(coding) = self.list("transfer-encoding").last() {
-            return Ok(if coding == "chunked" { Framing::Chunked } else { Framing::UntilClose });
+        if !self.codings.transfer.is_empty() {
+            return Ok(if self.codings.is_chunked() { Framing::Chunked } else { Framing::UntilClose });
         }
 
         // A length may be repeated, also within one field.
@@ -120,27 +127,6 @@ impl Response {
         Ok(length.map_or(Framing::UntilClose, Framing::Length))
     }
 
-    /// Removes the codings of a body that is no longer chunked. They are listed in the order of their application.
-    fn decode(&self, mut body: Vec<u8>) -> Result<Vec<u8>, Malformed> {
-        let codings: Vec<String> = self.list("content-encoding").chain(self.list("transfer-encoding")).collect();
-        for coding in codings.iter().rev() {
-            if body.is_empty() {
-                break;
-            }
-            let mut decoded = Vec::new();
-            let read = match coding.as_str() {
-                "gzip" | "x-gzip" => MultiGzDecoder::new(&body[..]).read_to_end(&mut decoded),
-                "deflate" => ZlibDecoder::new(&body[..]).read_to_end(&mut decoded),
-                // `chunked` and `identity` need no decoding. An unknown coding is left in place, because a store may
-                // only be repeating the `Content-Encoding` with which the value was written.
-                _ => continue,
-            };
-            read.map_err(|_| Malformed("the body of the response cannot be decompressed"))?;
-            body = decoded;
-        }
-        Ok(body)
-    }
-
     fn fields(&self, name: &str) -> impl Iterator<Item = &str> {
         self.headers.iter().filter(move |(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
@@ -150,10 +136,9 @@ impl Response {
         self.fields(name).next()
     }
 
-    /// The elements of all fields with this name, in lower case (RFC 9110, section 5.6.1).
+    /// The elements of all fields with this name, in lower case.
     fn list(&self, name: &str) -> impl Iterator<Item = String> {
-        let elements = self.fields(name).flat_map(|value| value.split(',')).map(str::trim);
-        elements.filter(|element| !element.is_empty()).map(str::to_ascii_lowercase)
+        self.fields(name).flat_map(elements)
     }
 
     /// The text that the patterns search: the status, the headers, an empty line and the body.
@@ -173,44 +158,6 @@ fn unfold(value: &[u8]) -> String {
     let value = String::from_utf8_lossy(value);
     let lines: Vec<&str> = value.lines().map(str::trim).collect();
     lines.join(" ").trim().to_owned()
-}
-
-/// A body, and the bytes that follow it.
-type Framed<'a> = (Vec<u8>, &'a [u8]);
-
-/// Decodes a chunked body (section 7.1). The result is `None` if its last chunk or its trailer has not arrived yet.
-fn join_chunks(mut bytes: &[u8]) -> Result<Option<Framed<'_>>, Malformed> {
-    const INVALID: Malformed = Malformed("the response has an invalid chunk");
-    let mut body = Vec::new();
-    loop {
-        let Status::Complete((start, len)) = httparse::parse_chunk_size(bytes).map_err(|_| INVALID)? else {
-            return Ok(None);
-        };
-        bytes = &bytes[start..];
-        if len == 0 {
-            break;
-        }
-
-        // The data of a chunk is followed by a line break.
-        let len = usize::try_from(len).map_err(|_| INVALID)?;
-        match bytes.split_at_checked(len) {
-            Some((chunk, [b'\r', b'\n', rest @ ..])) => {
-                body.extend(chunk);
-                bytes = rest;
-            }
-            None | Some((_, [] | [b'\r'])) => return Ok(None),
-            Some(_) => return Err(INVALID),
-        }
-    }
-
-    // The trailer ends with an empty line.
-    for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-        bytes = &bytes[line.len()..];
-        if matches!(line, b"\r\n" | b"\n") {
-            return Ok(Some((body, bytes)));
-        }
-    }
-    Ok(None)
 }
 
 #[cfg(test)]
