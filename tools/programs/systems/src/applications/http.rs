@@ -1,14 +1,13 @@
 //! The headers and the body of an HTTP/1 message that the suite has sent or received.
 
-use std::io::Read;
-
-use flate2::read::GzDecoder;
 use protocols::{Content, Part, Side};
+
+use crate::servers::wire::http::body::{Codings, End, join_chunks};
 
 pub(super) const MAX_HEADERS: usize = 100;
 
-/// Only this much of a reply is examined.
-const MAX_BYTES: usize = 256 << 10;
+/// Only this much of a message is examined.
+pub(super) const MAX_BYTES: usize = 256 << 10;
 
 /// A request or a reply, of which the body may still be incomplete.
 pub(super) struct Message<'a> {
@@ -47,25 +46,14 @@ impl<'a> Message<'a> {
         match self.values("content-length").find_map(|length| length.parse::<usize>().ok()) {
             _ if self.length >= MAX_BYTES => false,
             Some(length) => self.raw_body.len() < length,
-            None if self.is_chunked() => !self.raw_body.ends_with(b"0\r\n\r\n"),
+            None if Codings::of(&self.headers).is_chunked() => join_chunks(self.raw_body).1 == End::Incomplete,
             None => self.raw_body.is_empty() && self.values("content-type").next().is_some(),
         }
     }
 
-    /// The body so far, without chunks and without gzip.
+    /// The body so far, decoded.
     pub(super) fn body(&self) -> Vec<u8> {
-        let body = if self.is_chunked() { join_chunks(self.raw_body) } else { self.raw_body.to_vec() };
-        if !self.values("content-encoding").any(|encoding| encoding == "gzip") {
-            return body;
-        }
-        let mut plain = Vec::new();
-        // A body that is cut off still yields its beginning.
-        _ = GzDecoder::new(&body[..]).take(MAX_BYTES as u64).read_to_end(&mut plain);
-        plain
-    }
-
-    fn is_chunked(&self) -> bool {
-        self.values("transfer-encoding").any(|encoding| encoding.contains("chunked"))
+        Codings::of(&self.headers).decode(self.raw_body, MAX_BYTES)
     }
 }
 
@@ -76,18 +64,6 @@ pub(super) fn keep_reply(received: &mut Vec<u8>, part: &Part) {
     {
         received.extend(bytes);
     }
-}
-
-fn join_chunks(mut chunks: &[u8]) -> Vec<u8> {
-    let mut body = Vec::new();
-    while let Ok(httparse::Status::Complete((start, size))) = httparse::parse_chunk_size(chunks) {
-        let rest = &chunks[start..];
-        let (data, rest) = rest.split_at(rest.len().min(size as usize));
-        body.extend(data);
-        let Some(next) = rest.strip_prefix(b"\r\n") else { break };
-        chunks = next;
-    }
-    body
 }
 
 #[cfg(test)]
@@ -113,5 +89,13 @@ mod tests {
         let message = Message::parse(&reply).unwrap();
         assert!(!message.lacks_body());
         assert_eq!(message.body(), b"saved");
+    }
+
+    #[test]
+    fn a_chunked_body_ends_with_its_trailer_and_not_with_its_data() {
+        let reply = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n0\r\n\r\n0\r\nDigest: a\r\n\r\n";
+        let lacks_body = |len| Message::parse(&reply[..len]).is_none_or(|message| message.lacks_body());
+        assert!((0..reply.len()).all(lacks_body));
+        assert!(!lacks_body(reply.len()));
     }
 }

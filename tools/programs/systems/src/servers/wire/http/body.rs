@@ -36,6 +36,13 @@ impl Codings {
         self.transfer.last().is_some_and(|coding| coding == "chunked")
     }
 
+    /// As much of the content of a body as can be decoded. Compressed content is cut at `limit` bytes.
+    pub(crate) fn decode(&self, raw: &[u8], limit: usize) -> Vec<u8> {
+        let mut body = if self.is_chunked() { join_chunks(raw).0 } else { raw.to_vec() };
+        self.decompress(&mut body, limit as u64);
+        body
+    }
+
     /// Decompresses at most `limit` bytes of a body that is no longer chunked. Returns whether it was intact.
     pub(super) fn decompress(&self, body: &mut Vec<u8>, limit: u64) -> bool {
         let mut is_intact = true;
