@@ -25,6 +25,8 @@ pub mod sessions;
 #[doc(hidden)]
 pub mod sort;
 mod sums;
+#[doc(hidden)]
+pub mod text;
 pub mod transactions;
 mod values;
 mod violation;

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::judgement::counted;
+use crate::text::count;
 
 /// Upper bounds on the violations that operations with an unknown outcome could hide.
 ///
@@ -26,9 +26,9 @@ impl HiddenViolations {
     /// A note for each bound that is not zero.
     pub(super) fn notes(self) -> Vec<String> {
         let mut notes = Vec::new();
-        for (count, noun) in [(self.losses, "lost write"), (self.reorderings, "reordered message")] {
-            if count > 0 {
-                notes.push(format!("the unknown outcomes could hide up to {}", counted(count, noun)));
+        for (bound, noun) in [(self.losses, "lost write"), (self.reorderings, "reordered message")] {
+            if bound > 0 {
+                notes.push(format!("the unknown outcomes could hide up to {}", count(bound as u64, noun)));
             }
         }
         notes

@@ -7,7 +7,6 @@
 use std::cell::RefCell;
 
 use super::history::{BadEvent, Call};
-use super::judgement::counted;
 use super::legend::Legend;
 use super::objects::{Object, Verdict};
 use super::set::Repetitions;
@@ -17,6 +16,7 @@ use super::{
 };
 use crate::lines::NO_MODEL;
 use crate::meaning::Meaning;
+use crate::text::count;
 use crate::{Details, Violation};
 
 const NO_ACKS: &str = "this level is for queues with acknowledgements, but the history has no `ack`";
@@ -429,7 +429,7 @@ impl<'h> Judge<'h> {
 
         if !interpretations.is_empty() {
             judgement.keys = Some(objects.len());
-            let keys = counted(objects.len(), "independent key");
+            let keys = count(objects.len() as u64, "independent key");
             judgement.notes.push(format!("{}: {keys}", interpretations.join(", and ")));
         }
         Ok(objects)

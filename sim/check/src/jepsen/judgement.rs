@@ -6,6 +6,7 @@ use std::fmt::{self, Display};
 use serde::Serialize;
 
 use super::{Counts, HiddenViolations, Model};
+use crate::text::count;
 use crate::{Conclusion, Details, Violations};
 
 /// Whether a history has the requested property. This corresponds to `:valid?` in Jepsen's checkers.
@@ -122,8 +123,8 @@ impl Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Counts { operations, ok, failed, unknown, skipped } = self.counts;
         let is_transactional = self.model.and_then(Model::named).is_some_and(Model::is_transactional);
-        let operations = counted(operations, if is_transactional { "transaction" } else { "operation" });
-        let skipped = counted(skipped, "event");
+        let operations = count(operations as u64, if is_transactional { "transaction" } else { "operation" });
+        let skipped = count(skipped as u64, "event");
         writeln!(f, "{operations}: {ok} ok, {failed} failed, {unknown} unknown; {skipped} skipped")?;
         for note in &self.notes {
             writeln!(f, "note: {note}")?;
@@ -141,9 +142,4 @@ impl Display for Judgement {
         }
         f.write_str(&self.explanation)
     }
-}
-
-/// A count with its noun, as in `1 event` or `2 events`.
-pub(super) fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use super::history::Call;
 use super::judge::belongs_to;
-use super::judgement::counted;
 use super::objects::micro_op;
 use super::{History, Judgement, Model, Validity, Value, consumers};
 use crate::meaning::Meaning;
+use crate::text::count;
 
 /// The number of attempts without any answer that is unlikely to be bad luck.
 const MIN_FAILURES: usize = 5;
@@ -80,17 +80,17 @@ impl History {
         for (noun, class) in [("read", reads), ("write", writes)] {
             if class.made > 0 && class.succeeded == 0 {
                 return judgement
-                    .conclude_vacuous(format!("no {noun} succeeded in {}", counted(class.made, "attempt")));
+                    .conclude_vacuous(format!("no {noun} succeeded in {}", count(class.made as u64, "attempt")));
             }
         }
         for (noun, late) in [("read", late_reads), ("write", late_writes)] {
             if late.made >= MIN_REFUSALS && late.answered == 0 {
-                let attempts = counted(late.made, "attempt");
+                let attempts = count(late.made as u64, "attempt");
                 return judgement.conclude_vacuous(format!("no {noun} succeeded in {attempts} after the last fault"));
             }
         }
         for (f, kind) in kinds.into_iter().filter(|(_, kind)| kind.effective == 0) {
-            let text = format!("`:{f}` never took effect in {}", counted(kind.made, "attempt"));
+            let text = format!("`:{f}` never took effect in {}", count(kind.made as u64, "attempt"));
             if kind.are_conclusive() {
                 return judgement.conclude_vacuous(text);
             }

@@ -135,8 +135,7 @@ impl Value {
 
     /// The beginning of the value, for a message.
     pub(super) fn short(&self) -> String {
-        let text = self.to_string();
-        text.char_indices().nth(100).map_or_else(|| text.clone(), |(cut, _)| format!("{} ...", &text[..cut]))
+        crate::text::shortened(&self.to_string(), 100, " ...")
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Display};
 
+use check::text::count;
 use serde::{Deserialize, Serialize};
 
 use super::wire::{self, StaticName};
@@ -55,8 +56,7 @@ impl Display for Unsynced {
         let stamp = |ns: u64| Stamp(ns).truncated(places);
         match self {
             Unsynced::Data { path, bytes, written_ns, synced_ns, failed_sync_ns, is_syncing } => {
-                let plural = if *bytes == 1 { "" } else { "s" };
-                write!(f, "{bytes} byte{plural} of {path}: ")?;
+                write!(f, "{} of {path}: ", count(*bytes, "byte"))?;
                 let written = stamp(*written_ns);
                 let is_synced = *synced_ns >= Some(*written_ns);
                 match *failed_sync_ns {

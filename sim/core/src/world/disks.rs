@@ -2,6 +2,8 @@
 
 use std::io;
 
+use check::text::count;
+
 use super::{Config, World, with};
 use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::base::{BootRecord, NodeId, Stamp};
@@ -238,12 +240,8 @@ impl World {
 
 /// Lists the amounts that are not zero, as in `15 unsynced bytes, 1 sector`.
 fn describe_amounts(amounts: &[(u64, &str)]) -> String {
-    let describe = |&(amount, noun): &(u64, &str)| match amount {
-        0 => None,
-        1 => Some(format!("1 {noun}")),
-        _ => Some(format!("{amount} {noun}s")),
-    };
-    let parts: Vec<String> = amounts.iter().filter_map(describe).collect();
+    let amounts = amounts.iter().filter(|(amount, _)| *amount > 0);
+    let parts = Vec::from_iter(amounts.map(|&(amount, noun)| count(amount, noun)));
     if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") }
 }
 

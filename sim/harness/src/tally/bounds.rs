@@ -1,8 +1,9 @@
 //! The bounds of `[expect.sweep]`, and the rates of known failures.
 
+use check::text::count;
 use seedbed_core::base::Counters;
 
-use super::{Consequence, Extent, Shortfall, Tally, count};
+use super::{Consequence, Extent, Shortfall, Tally};
 use crate::run::report::Report;
 use crate::scenario::{Bounds, DECLARED, Expect, Known, is_minimum_a_guarantee};
 

@@ -147,8 +147,3 @@ impl Tally<'_> {
         self.counters.iter().filter(|(name, _)| Fault::<()>::NAMES.contains(&name.as_str()))
     }
 }
-
-/// Formats a number with its noun: `1 run`, `2 runs`.
-fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}

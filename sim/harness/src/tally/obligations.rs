@@ -6,11 +6,12 @@
 
 use std::cmp::Ordering;
 
+use check::text::count;
 use seedbed_core::observation::assertion::PREFIX;
 use serde::{Deserialize, Serialize};
 
 use super::situations::add_stops;
-use super::{Consequence, Extent, Shortfall, Tally, count};
+use super::{Consequence, Extent, Shortfall, Tally};
 use crate::run::obligations::{DRAWN, Obligation};
 use crate::scenario::Bounds;
 use crate::system::{INVARIANT, LEADER_EVENT, ObligationKind};

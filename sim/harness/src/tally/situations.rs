@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 
 use check::sort;
+use check::text::count;
 
-use super::{Consequence, Extent, Obligations, Shortfall, Tally, count};
+use super::{Consequence, Extent, Obligations, Shortfall, Tally};
 use crate::run::obligations::{Obligation, Stop};
 use crate::scenario::Bounds;
 use crate::system::ObligationKind;

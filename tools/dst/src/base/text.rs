@@ -1,5 +1,6 @@
 //! Small pieces of text that several commands print.
 
+pub use check::text::{count, grouped, large_count};
 pub use seedbed::trace::escape::for_shell as quoted;
 
 /// The maximum width of a block of text. Files always use it, and a terminal does unless it is narrower.
@@ -66,30 +67,6 @@ pub(crate) fn toml_comment(text: &str) -> String {
 /// Indents every line by two columns.
 pub(crate) fn indented(text: &str) -> String {
     text.lines().map(|line| format!("  {line}").trim_end().to_owned() + "\n").collect()
-}
-
-/// `1 run`, `2 runs`, `2 entries`.
-pub fn count(n: u64, one: &str) -> String {
-    format!("{n} {}", noun_for(n, one))
-}
-
-/// As [`count`], with the digits in groups: `12,345 runs`.
-pub(crate) fn large_count(n: u64, one: &str) -> String {
-    format!("{} {}", grouped(n), noun_for(n, one))
-}
-
-/// A number with its digits in groups of three: `12,345`.
-pub(crate) fn grouped(n: u64) -> String {
-    if n < 1000 { n.to_string() } else { format!("{},{:03}", grouped(n / 1000), n % 1000) }
-}
-
-fn noun_for(n: u64, one: &str) -> String {
-    match one.strip_suffix("ry") {
-        _ if n == 1 => one.to_owned(),
-        Some(stem) => format!("{stem}ries"),
-        None if one.ends_with("ch") => format!("{one}es"),
-        None => format!("{one}s"),
-    }
 }
 
 /// Ascending numbers as ranges: `1-3,7`.

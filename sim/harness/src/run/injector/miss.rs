@@ -4,6 +4,7 @@
 //! meet each [`Condition`] in turn. The *closest match* is the first candidate that got furthest, and the report
 //! describes it: "the closest match was raft.elected on server-1 at 2.5s, but that was too early".
 
+use check::text::shortened;
 use seedbed_core::base::Stamp;
 use seedbed_core::base::data::Data;
 use seedbed_core::world;
@@ -156,10 +157,7 @@ fn describe_field(when: &When, position: usize, candidate: &Candidate) -> String
             *part = Data::Verbatim(node.name());
         }
     });
-    let mut text = value.to_string();
-    if let Some((end, _)) = text.char_indices().nth(MAX_CHARS) {
-        text.replace_range(end.., "…");
-    }
+    let text = shortened(&value.to_string(), MAX_CHARS, "…");
     let reference = if condition.is_stateful { format!(", which is not {}", condition.written) } else { String::new() };
     format!("`{field}` was {text}{reference}")
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::chart::{self, Series};
-use super::words::{self, STATES, number};
-use crate::base::text;
+use super::words::{self, STATES};
+use crate::base::text::{self, grouped};
 use crate::report::markup::escaped;
 use crate::sweep::trends::Trends;
 use crate::sweep::trends::bugs::{Bug, State};
@@ -177,7 +177,7 @@ const COLUMNS: [Column; 4] = [
 fn whole(value: f64) -> String {
     match [(1e9, "G"), (1e6, "M"), (1e3, "k")].into_iter().find(|(unit, _)| value >= *unit) {
         Some((unit, letter)) if value >= 1e4 => format!("{}{letter}", (value / unit * 10.0).round() / 10.0),
-        _ => number(value.round() as u64),
+        _ => grouped(value.round() as u64),
     }
 }
 
@@ -263,7 +263,7 @@ fn idle(trends: &Trends) -> String {
             Reason::NoOperations => "no client performed an operation",
             Reason::NoFaults => "no fault was injected",
         };
-        [code(&idle.scenario), why.to_owned(), number(idle.runs)]
+        [code(&idle.scenario), why.to_owned(), grouped(idle.runs)]
     });
     let scenarios = table("scenarios", ["scenario", "why", "runs"], scenarios);
     let probes = trends.idle_probes.iter().map(|(name, at)| [escaped(name), code(at)]);
@@ -290,7 +290,7 @@ fn sweeps(trends: &Trends) -> String {
         let bugs: usize = sweep.systems.values().map(|system| system.bugs.len()).sum();
         let began = words::minute(sweep.began_ms / 1000);
         let commit = code(&words::commit(&commit.id));
-        [began, commit, label, number(sweep.runs()), bugs.to_string(), remarks.join("; ")]
+        [began, commit, label, grouped(sweep.runs()), bugs.to_string(), remarks.join("; ")]
     };
     let head = ["began (UTC)", "commit", "label", "runs", "bugs", "remarks"];
     section("sweeps", "Sweeps", "latest commit first", &table("sweeps", head, trends.sweeps().map(row)))

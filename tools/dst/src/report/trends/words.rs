@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::base::text;
+use crate::base::text::{self, grouped, large_count};
 use crate::sweep::trends::bugs::{Absence, Bug, Obstacle, State};
 use crate::sweep::trends::commits::CommitId;
 use crate::sweep::trends::evidence::CONFIDENCE;
@@ -14,19 +14,6 @@ pub(super) const STATES: [State; 4] = [State::New, State::Back, State::Ongoing, 
 
 /// The last second of the year 9999. No later one can be formatted.
 const MAX_TIME: u64 = 253_402_300_799;
-
-/// `1,234,567`
-pub(super) fn number(n: u64) -> String {
-    match n {
-        ..1000 => n.to_string(),
-        _ => format!("{},{:03}", number(n / 1000), n % 1000),
-    }
-}
-
-/// `1 run`, `2,000 runs`
-pub(super) fn count(n: u64, one: &str) -> String {
-    format!("{} {one}{}", number(n), if n == 1 { "" } else { "s" })
-}
 
 /// `2026-12-26 10:51`, in UTC.
 pub(super) fn minute(seconds: u64) -> String {
@@ -60,11 +47,11 @@ pub(super) fn state(state: State) -> &'static str {
 
 /// `365 sweeps of 290 commits, 2026-01-01 to 2026-12-31: 1,000,000 runs`
 pub(super) fn extent(trends: &Trends) -> String {
-    let sweeps = count(trends.sweeps().count() as u64, "sweep");
+    let sweeps = large_count(trends.sweeps().count() as u64, "sweep");
     let mut days = vec![day(trends.commits[0].id.time), day(trends.last().id.time)];
     days.dedup();
-    let runs = count(trends.sweeps().map(|(_, sweep)| sweep.runs()).sum(), "run");
-    format!("{sweeps} of {}, {}: {runs}", count(trends.commits.len() as u64, "commit"), days.join(" to "))
+    let runs = large_count(trends.sweeps().map(|(_, sweep)| sweep.runs()).sum(), "run");
+    format!("{sweeps} of {}, {}: {runs}", large_count(trends.commits.len() as u64, "commit"), days.join(" to "))
 }
 
 /// `1 new, 0 back, 2 ongoing, 3 fixed`
@@ -87,7 +74,7 @@ pub(crate) fn since(bug: &Bug) -> String {
     };
     match bug.new_scenarios.len() {
         0 => since,
-        new => format!("{since}, and new in {}", count(new as u64, "scenario")),
+        new => format!("{since}, and new in {}", large_count(new as u64, "scenario")),
     }
 }
 
@@ -96,18 +83,20 @@ pub(super) fn rate(bug: &Bug) -> String {
     let percent = bug.rate * 100.0;
     // Two significant digits.
     let decimals = (1.0 - percent.log10().floor()).max(0.0) as usize;
-    format!("{} of {} ({percent:.decimals$}%)", number(bug.failed_seeds), count(bug.seeds, "seed"))
+    format!("{} of {} ({percent:.decimals$}%)", grouped(bug.failed_seeds), large_count(bug.seeds, "seed"))
 }
 
 /// Describes the evidence that a bug is fixed, or returns `None` if the last commit shows the bug. The result contains
 /// no text from the code under test, so it needs no escaping.
 pub(crate) fn evidence(bug: &Bug) -> Option<String> {
     let Absence { commits, seeds, missing_seeds, edited, obstacle, .. } = bug.absence.as_ref()?;
-    let later = count(*commits, "commit");
+    let later = large_count(*commits, "commit");
     let has_one_scenario = bug.scenarios.len() == 1;
-    let missing = count(*missing_seeds, "more seed") + if has_one_scenario { "" } else { " per scenario" };
+    let missing = large_count(*missing_seeds, "more seed") + if has_one_scenario { "" } else { " per scenario" };
     let mut text = match bug.state {
-        State::Fixed => format!("not seen in {} of {later}: fixed at {CONFIDENCE}% confidence", count(*seeds, "seed")),
+        State::Fixed => {
+            format!("not seen in {} of {later}: fixed at {CONFIDENCE}% confidence", large_count(*seeds, "seed"))
+        }
         _ if *commits == 0 => format!("not tested since {}, {missing} to call it fixed", commit(&bug.last_commit)),
         _ => format!("not seen for {later}, {missing} to call it fixed"),
     };
@@ -154,7 +143,7 @@ pub(super) fn flaws(sweep: &Record) -> Vec<String> {
         flaws.push("partial".to_owned());
     }
     if sweep.harness_failures > 0 {
-        flaws.push(format!("the harness failed in {}", count(sweep.harness_failures, "run")));
+        flaws.push(format!("the harness failed in {}", large_count(sweep.harness_failures, "run")));
     }
     for name in sweep.missed_canaries() {
         flaws.push(format!("missed the canary {}", text::signature(name)));
@@ -191,5 +180,9 @@ pub(super) fn idle(trends: &Trends) -> Vec<String> {
         (trends.idle_scenarios.len(), "scenario", "never found a bug, and reached nothing that others did not"),
         (trends.idle_probes.len(), "probe", "not hit in any sweep"),
     ];
-    counts.iter().filter(|(n, ..)| *n > 0).map(|(n, noun, what)| format!("{} {what}", count(*n as u64, noun))).collect()
+    counts
+        .iter()
+        .filter(|(n, ..)| *n > 0)
+        .map(|(n, noun, what)| format!("{} {what}", large_count(*n as u64, noun)))
+        .collect()
 }
