@@ -10,7 +10,6 @@ const KEY: &str = "key";
 
 /// What a violation or a failure is about.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 #[non_exhaustive]
 pub struct Mentions {
     /// The names of the nodes. If it has happened on one node, that is the first.

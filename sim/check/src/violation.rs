@@ -201,7 +201,6 @@ pub struct Explanation {
     /// The name of the affected part of the history, such as `key x`.
     pub part: String,
     /// The number of keys that are needed to show the violation.
-    #[serde(default)]
     pub keys: usize,
     /// The time at which the history stops being linearizable, in nanoseconds.
     pub at_ns: u64,
@@ -220,10 +219,8 @@ pub struct Explanation {
     /// The state after the prefix.
     pub state: String,
     /// The writes in the prefix that make the first unplaced operation illegal, if removing them would make it legal.
-    #[serde(default)]
     pub missed: Option<Missed>,
     /// Otherwise, a write that was reported as failed, if its effect would make that operation legal.
-    #[serde(default)]
     pub failed_write: Option<Box<Step>>,
 }
 
@@ -262,7 +259,6 @@ pub struct Cycle {
     /// The transactions in the order of the cycle. For an anomaly without a cycle, these are the transactions involved.
     pub transactions: Vec<Involved>,
     /// The writes that one of the transactions failed to see, if the anomaly involves such a transaction.
-    #[serde(default)]
     pub missed: Option<Missed>,
 }
 

@@ -49,12 +49,11 @@ pub struct Obligation {
     /// The number of runs in which it took effect.
     pub effective_runs: u64,
     /// Whether it is a fault that no run has injected at all.
-    #[serde(default, rename = "skipped")]
+    #[serde(rename = "skipped")]
     pub is_skipped: bool,
     /// Why it had no effect in one of the runs, if that is known.
     pub reason: Option<String>,
     /// For a situation, where the runs that have missed it stopped, sorted by step.
-    #[serde(default)]
     pub stops: Vec<Stop>,
 }
 

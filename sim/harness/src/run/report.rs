@@ -170,13 +170,10 @@ pub struct ProgramsReport {
     /// What the seed could vary, if a program was run as a test.
     pub choices: programs::Choices,
     /// The loops with [breakpoints](crate::RunOptions::spin_loops) in which a thread has spun, and how each has ended.
-    #[serde(default)]
     pub spin_loops: BTreeMap<String, programs::LoopEnd>,
     /// The knobs of a cluster test that did not have their defaults, with their values.
-    #[serde(default)]
     pub knobs: BTreeMap<String, String>,
     /// The enabled failpoints that a cluster test has reached, and how often each has fired.
-    #[serde(default)]
     pub failpoints: BTreeMap<String, u64>,
     /// The points of the test suite, if the run has tried one of them.
     #[doc(hidden)]
@@ -189,7 +186,6 @@ pub struct ProgramsReport {
     pub is_disturbed: Option<bool>,
     /// The number of nodes, with those that a cluster test has added.
     #[doc(hidden)]
-    #[serde(default)]
     pub nodes: u64,
 }
 

@@ -41,12 +41,10 @@ pub struct Figures {
     /// Recovery time: the longest outage of each run.
     pub recovery_of_all: Recovered,
     /// The periods that the system declares, by name.
-    #[serde(default)]
     pub periods: BTreeMap<String, Recovered>,
     /// Load balance, or `None` if there was no work.
     pub balance: Option<Balance>,
     /// Shares that the system declares, by name, from 0 to 1.
-    #[serde(default)]
     pub shares: BTreeMap<String, Percentiles<f64>>,
 }
 
@@ -58,7 +56,6 @@ pub struct Consistency {
     /// The number of operations that were not visible everywhere by the end of their run.
     pub never_visible: u64,
     /// The greatest age of these.
-    #[serde(default)]
     pub oldest_open_ns: u64,
 }
 
@@ -70,7 +67,6 @@ pub struct Recovered {
     /// The number of outages that had not ended by the end of their run.
     pub unrecovered: u64,
     /// The greatest age of these.
-    #[serde(default)]
     pub oldest_open_ns: u64,
 }
 

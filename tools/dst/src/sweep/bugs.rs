@@ -99,16 +99,13 @@ pub struct Bug {
     /// The faults that took effect in all these runs of each scenario.
     faults: BTreeMap<usize, BTreeSet<String>>,
     /// For each scenario of an application, a request at one of whose points the bug has occurred: the first by name.
-    #[serde(default)]
     requests: BTreeMap<usize, String>,
     /// The run with the fewest events, if possible among those without an earlier failure; on a tie, the first.
     pub best: Example,
     /// The best run of each other scenario, since the same failure may have another cause there. A hang has none,
     /// because its confirmation takes a whole timeout.
-    #[serde(default)]
     pub elsewhere: BTreeMap<usize, Example>,
     /// For a hang, all other runs, since each may turn out to be only slow. A sweep tolerates few hangs.
-    #[serde(default)]
     other_hangs: Vec<Example>,
     /// The first few runs, as seed and scenario index.
     pub examples: Vec<(u64, usize)>,
@@ -219,10 +216,8 @@ pub struct Example {
     /// Which scenario, by its index.
     pub scenario: usize,
     /// The file that replays the run. For `dst test`, it has a variant of that scenario.
-    #[serde(default)]
     pub path: String,
     /// Whether the variant has fewer tests or a shorter stall, so that the rate of the bug does not apply to it.
-    #[serde(default)]
     pub is_reduced: bool,
     /// The seed.
     pub seed: u64,
@@ -235,7 +230,6 @@ pub struct Example {
     /// The signature of that kind.
     pub signature: String,
     /// Whether the run has an earlier failure.
-    #[serde(default)]
     pub is_later: bool,
     /// The virtual time of the failure.
     pub at_ns: u64,
@@ -243,10 +237,8 @@ pub struct Example {
     pub node: Option<String>,
     /// The oracle's explanation.
     pub explanation: String,
-    #[serde(default)]
     pub mentions: Mentions,
     /// The conditions on which the failure depends, and hints about its cause.
-    #[serde(default)]
     pub notes: Vec<String>,
     /// The command that replays the run.
     pub replay: CommandLine,
@@ -532,11 +524,14 @@ mod tests {
         for seed in [2, 0, 1] {
             let best = json!({
                 "scenario": 0, "seed": seed, "events": 0, "digest": "", "kind": HANG, "signature": "", "at_ns": 0,
-                "explanation": "", "record": { "seed": 0 },
+                "explanation": "", "record": { "seed": 0 }, "path": "", "is_reduced": false, "is_later": false,
+                "mentions": Mentions::default(), "notes": [],
                 "replay": { "variables": [], "subcommand": "replay", "words": [] },
             });
-            let bug =
-                json!({ "count": 1, "faults": {}, "scenarios": { "0": 1 }, "best": best, "examples": [[seed, 0]] });
+            let bug = json!({
+                "count": 1, "faults": {}, "scenarios": { "0": 1 }, "best": best, "examples": [[seed, 0]],
+                "requests": {}, "elsewhere": {}, "other_hangs": [],
+            });
             bugs.insert(key.clone(), from_value(bug).unwrap());
         }
 

@@ -60,7 +60,6 @@ pub struct Request {
     /// The real time that each shard may take.
     pub budget: Option<Duration>,
     /// Whether the user has chosen the budget. Corpus entries that have drifted then use all of their share.
-    #[serde(default)]
     pub is_budget_chosen: bool,
     /// The number of shards.
     pub shards: u64,
@@ -71,10 +70,8 @@ pub struct Request {
     /// Whether each run is made twice, and not only a sample.
     pub verify: bool,
     /// Whether the code coverage of the executables is measured.
-    #[serde(default)]
     pub measures_code: bool,
     /// Whether the sweep is that of `dst test`, which generates its scenarios and chooses the seeds of each.
-    #[serde(default)]
     pub is_of_tests: bool,
     pub stop_after: StopAfter,
     pub limits: Limits,

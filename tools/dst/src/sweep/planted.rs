@@ -35,10 +35,8 @@ pub struct Hit {
     /// The command that replays the run.
     pub replay: CommandLine,
     /// The other enabled bugs that break the same check, so that the failure may be theirs.
-    #[serde(default)]
     pub rivals: Vec<String>,
     /// Whether the run has never reached a planted bug, so that it would fail without one too.
-    #[serde(default)]
     pub has_other_cause: bool,
 }
 

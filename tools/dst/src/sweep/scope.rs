@@ -17,10 +17,8 @@ pub struct Scope {
     /// The kinds of fault and the rules that the swarm has left out, in some runs or in all.
     pub faults_off: BTreeSet<String>,
     /// What `avoid_known` has left out.
-    #[serde(default)]
     pub untested: BTreeSet<String>,
     /// The values that no run has drawn, as TOML by key path. It is `None` before the first run.
-    #[serde(default)]
     pub undrawn: Option<BTreeMap<String, BTreeSet<String>>>,
     /// The known bugs that have a description, sorted.
     pub known_bugs: Vec<Occurrences>,

@@ -24,7 +24,6 @@ pub enum FailureKind {
         /// The name of the assertion.
         name: String,
         /// The [subject](check::Violation::about) of the violation. Unless it is empty, it ends the signature.
-        #[serde(default)]
         about: String,
     },
     /// `panic:FILE:MESSAGE`, or `check-panic:CHECK:FILE:MESSAGE`: native code panicked.

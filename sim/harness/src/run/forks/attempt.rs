@@ -69,10 +69,8 @@ pub struct Points {
     /// The index of the point that the run has tried.
     pub tried: usize,
     /// Whether the run could not compare any table that its request changes, so that its point is as good as untried.
-    #[serde(default)]
     pub is_unjudged: bool,
     /// The number of points at the end of the list that only repeat an endpoint, a statement and a fault.
-    #[serde(default)]
     pub second_tier: usize,
     /// For each point, the index of its request in `requests`.
     pub request_of: Vec<usize>,
@@ -81,10 +79,8 @@ pub struct Points {
     /// The names of all tests, if the runner has marked them.
     pub tests: Vec<String>,
     /// The names of the pairs of requests that have no points, since they cannot be sent again.
-    #[serde(default)]
     pub unsendable_pairs: Vec<String>,
     /// The race that has failed the run.
-    #[serde(default)]
     pub race: Option<Race>,
 }
 

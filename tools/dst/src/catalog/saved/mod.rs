@@ -50,7 +50,6 @@ pub(crate) struct SavedRun {
     /// For a native run that has failed, the `dst` that has its code.
     #[serde(default)]
     pub executable: Option<Executable>,
-    #[serde(default)]
     pub variant: Variant,
     /// Whether the run has passed. One that was kept after a fix has the record of its bug, but not the code.
     #[serde(default)]

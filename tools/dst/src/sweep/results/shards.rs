@@ -267,10 +267,14 @@ mod tests {
     fn totals(runs: u64, has_bug: bool) -> Totals {
         let best = json!({
             "scenario": 0, "seed": 0, "events": 0, "digest": "", "kind": "Runaway", "signature": "", "at_ns": 0,
-            "explanation": "", "record": { "seed": 0 },
+            "explanation": "", "record": { "seed": 0 }, "path": "", "is_reduced": false, "is_later": false,
+            "mentions": check::Mentions::default(), "notes": [],
             "replay": { "variables": [], "subcommand": "replay", "words": [] },
         });
-        let bug = json!({ "count": 1, "faults": {}, "scenarios": {}, "best": best, "examples": [] });
+        let bug = json!({
+            "count": 1, "faults": {}, "scenarios": {}, "best": best, "examples": [],
+            "requests": {}, "elsewhere": {}, "other_hangs": [],
+        });
         let mut totals = Totals { counts: Counts { runs, ..Counts::default() }, ..Totals::default() };
         totals.bugs.by_identity.extend(has_bug.then(|| (Default::default(), from_value(bug).unwrap())));
         totals
@@ -281,6 +285,7 @@ mod tests {
     fn after(saves: &[(u64, bool, bool)]) -> (u64, bool) {
         let request = json!({
             "shards": 1, "planted": [], "canaries": [], "known": [], "verify": false, "stop_after": "never", "limits": {},
+            "is_budget_chosen": false, "measures_code": false, "is_of_tests": false,
         });
         let definition = json!({ "build": { "commit": "", "executable": "" }, "request": request, "scenarios": [] });
         let results = tempfile::tempdir().unwrap();
