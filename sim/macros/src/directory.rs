@@ -138,10 +138,7 @@ fn walk(directory: &Path, below: &Path, files: &mut BTreeSet<String>) -> io::Res
 }
 
 fn relative(to: &Path, from: &Path) -> io::Result<PathBuf> {
-    let to = to.canonicalize()?;
-    let from = from.canonicalize()?;
-    let shared = to.components().zip(from.components()).take_while(|(to, from)| to == from).count();
-    Ok(from.components().skip(shared).map(|_| Component::ParentDir).chain(to.components().skip(shared)).collect())
+    Ok(pathdiff::diff_paths(to.canonicalize()?, from.canonicalize()?).expect("both paths are absolute"))
 }
 
 /// Returns a distinct function name for each file.

@@ -136,12 +136,7 @@ pub(crate) fn in_project(scenario: &str) -> String {
 fn relative(file: &Path, directory: &Path) -> PathBuf {
     let Ok(to) = file.canonicalize() else { return file.to_owned() };
     let Ok(from) = directory.canonicalize() else { return file.to_owned() };
-
-    // Go up to the common ancestor, and then down to the file.
-    let common = to.iter().zip(&from).take_while(|(one, other)| one == other).count();
-    let mut path: PathBuf = from.iter().skip(common).map(|_| "..").collect();
-    path.extend(to.iter().skip(common));
-    path
+    pathdiff::diff_paths(to, from).expect("both paths are absolute")
 }
 
 /// Replaces the digest in the file of a corpus entry, with its format and version, and leaves the rest of its text as
