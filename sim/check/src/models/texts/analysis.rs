@@ -165,7 +165,23 @@ impl<'a> KeyAnalysis<'a> {
     /// Infers which operations wrote the observed values. `at` gives the completion time of an operation. `on_writer`
     /// is called with each operation that is the only writer of its text, and with the resulting value.
     ///
-    /// A value splits uniquely into written texts if those are prefix-free, as they usually are.
+    /// A value splits uniquely into written texts if those are prefix-free, as they usually are. The sorted
+    /// values are then the nodes of a trie of [`Piece`]s, and a stack holds the path to the present
+    /// one. For example, one put writes `a`, and one append each writes `b` and `c`:
+    ///
+    /// | place | value | found at | popped | pushed | anchor |
+    /// |--:|---|--:|---|---|--:|
+    /// | 0 | `a` | 30 | | `a` | 1 |
+    /// | 1 | `ab` | 20 | | `b` | 1 |
+    /// | 2 | `ac` | 40 | `b` | `c` | 1 |
+    /// | 3 | | | `c`, `a` | | |
+    ///
+    /// A piece is popped after the last value that has it, and only then is its result known. The append of `b` has
+    /// made the first 2 bytes of the values `1..2`, and the put the first byte of `0..3`. Whoever has seen `b` has also
+    /// seen `a`, so `a` inherits the time 20, and the history is impossible if the put was invoked later.
+    ///
+    /// The anchor is 1 because only that put writes `a`. Once the key has that byte, a step that leads away from one of
+    /// the values can never be undone, and so [strands](KeyAnalysis::strands_a_read) the reads that still need it.
     pub(super) fn infer_writers(&mut self, at: impl Fn(u32) -> u64, mut on_writer: impl FnMut(u32, Value)) {
         self.anchors = vec![None; self.seen.len()];
         if self.seen.first() == Some(&"") && !self.is_emptied {
