@@ -1,5 +1,9 @@
 //! Large holes, reserved space, and very many unsynced changes.
 
+use std::cell::Cell;
+use std::io::ErrorKind;
+use std::rc::Rc;
+
 use seedbed::fault::Fault;
 use seedbed::fs::{self, DiskConfig, File, FileSystem};
 use seedbed::{Simulation, Size, node};
@@ -66,23 +70,36 @@ fn crash_states_are_not_called_all_once_the_disk_has_forgotten_some() {
     });
 }
 
+/// Reserves space and appends to it without a sync. After a restart, it fills that space and sets the flag.
+async fn reserve_and_then_write(is_written: Rc<Cell<bool>>) {
+    if node::incarnation() == 1 {
+        let file = durable("f", b"").await;
+        program::calls("reserve f 0 8192; fsync f").await;
+        file.append(b"lost").await.unwrap();
+        return;
+    }
+    let file = fs::OpenOptions::new().write(true).open("f").await.unwrap();
+    file.write_all_at(&[1; 8192], 0).await.unwrap();
+    assert_eq!(fs::read("f").await.unwrap(), [1; 8192]);
+
+    // The disk is full, so only the reservation can have made room.
+    let beyond = file.write_all_at(&[1; 8192], 8192).await;
+    assert_eq!(beyond.unwrap_err().kind(), ErrorKind::StorageFull);
+    is_written.set(true);
+}
+
 #[test]
 fn space_that_was_reserved_beyond_the_end_outlasts_a_lost_append() {
     let main = |sim: &seedbed::Sim| {
-        let node = sim.node("a", async || {
-            if node::incarnation() > 1 {
-                let file = fs::OpenOptions::new().write(true).open("f").await.unwrap();
-                return file.write_all_at(&[1; 8192], 0).await.unwrap();
-            }
-            let file = durable("f", b"").await;
-            program::calls("reserve f 0 8192; fsync f").await;
-            file.append(b"lost").await.unwrap();
-        });
+        let is_written = Rc::new(Cell::new(false));
+        let flag = is_written.clone();
+        let node = sim.node("a", move || reserve_and_then_write(flag.clone()));
         sim.run_for(ms(100));
         sim.crash(node);
         let _full = sim.inject(Fault::DiskFull { nodes: vec![node], free: Size::from_bytes(0) });
         sim.boot(node);
         sim.run_for(ms(100));
+        assert!(is_written.get());
     };
     (0..10).for_each(|seed| assert_eq!(ext4(seed).run(main).unwrap().failures, []));
 }
