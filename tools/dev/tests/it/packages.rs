@@ -42,11 +42,7 @@ fn a_build_without_the_flag_stops_before_it_compiles_a_library() {
 
     let tree = cargo("tree --offline --package=seedbed-cli --edges=no-dev --prefix=none").expect_success().out;
     let packages = BTreeSet::from_iter(tree.lines().filter_map(|line| line.split(' ').next()));
-    assert_eq!(
-        packages,
-        ["seedbed", "seedbed-cli", "seedbed-core", "seedbed-program-systems", "seedbed-programs", "seedbed-tools"]
-            .into()
-    );
+    assert_eq!(packages, ["seedbed", "seedbed-cli", "seedbed-core", "seedbed-programs", "seedbed-tools"].into());
 
     let built = cargo("build --offline --package=seedbed-cli");
     assert!(!built.status.success());
