@@ -1,4 +1,5 @@
-//! The imports of `tools/dst/src` point downwards. The table in `lib.rs` defines the layers.
+//! The imports of `tools/dst/src` point downwards, and few of its modules know a kind of test for programs. The table in
+//! `lib.rs` defines the layers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,6 +9,34 @@ use std::path::{Path, PathBuf};
 const RESERVED: [(&str, &[&str]); 2] = [
     ("report", &["anstream", "comfy_table", "owo_colors"]),
     ("commands", &["clap", "clap_complete", "indicatif", "terminal_size"]),
+];
+
+/// The modules that recognise a built-in system, or read what only one kind of test reports. The architecture page says
+/// why. Give the trait `TestKind` a method before you add to this list.
+const KNOW_A_KIND: [&str; 23] = [
+    "analysis::generalize",
+    "analysis::shrink::passes::settings",
+    "analysis::shrink::size",
+    "analysis::work",
+    "catalog::programs",
+    "commands::new",
+    "commands::origin::logs",
+    "commands::replay",
+    "commands::retest::old_code",
+    "exec::worker::process",
+    "exec::worker::serve",
+    "exec::worker::spin_loops",
+    "exec::worker::task",
+    "report::explain::narrative::facts",
+    "report::explain::narrative::logs",
+    "report::explain::narrative::race",
+    "report::explain::narrative::selection",
+    "report::explain::narrative::steps",
+    "report::explain::narrative::threads",
+    "sweep::bugs",
+    "sweep::definition",
+    "sweep::points",
+    "sweep::retest::evidence",
 ];
 
 fn layer(directory: &str) -> Option<u8> {
@@ -100,6 +129,33 @@ fn imports_point_downwards() {
 #[test]
 fn modules_do_not_import_each_other_in_a_cycle() {
     assert_eq!(cyclic(&sources()), [""; 0]);
+}
+
+/// Whether a module names a built-in system, or the data of existing tests or of fault points.
+fn knows_a_kind(module: &str, text: &str) -> bool {
+    paths(module, text).iter().any(|path| {
+        path.windows(2).any(|pair| match [pair[0].as_str(), pair[1].as_str()] {
+            ["programs", name] => ["TEST", "PROGRAMS", "MAELSTROM"].contains(&name),
+            ["seedbed", name] => ["existing_tests", "attempt", "fault_points"].contains(&name),
+            _ => false,
+        })
+    })
+}
+
+#[test]
+fn only_the_listed_modules_know_a_kind_of_test() {
+    let knowing = sources().into_iter().filter(|(module, text)| knows_a_kind(module, text)).map(|(module, _)| module);
+    assert_eq!(BTreeSet::from_iter(knowing), KNOW_A_KIND.map(str::to_owned).into());
+}
+
+#[test]
+fn each_way_to_know_a_kind_is_detected() {
+    for line in
+        ["name == programs::TEST", "use crate::catalog::programs::{self, PROGRAMS};", "use seedbed::attempt::X;"]
+    {
+        assert!(knows_a_kind("sweep::tally", line), "{line}");
+    }
+    assert!(!knows_a_kind("sweep::tally", "programs::require(what)"));
 }
 
 #[test]
