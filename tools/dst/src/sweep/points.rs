@@ -16,7 +16,6 @@ pub struct TriedPoints {
     /// The number of points of the suite.
     total: usize,
     /// How many of them, at the end of the list, are in the second tier.
-    #[serde(default)]
     second_tier: usize,
     /// The indices of the points at which a fault was injected and judged.
     tried: BTreeSet<usize>,
@@ -27,7 +26,6 @@ pub struct TriedPoints {
     /// The names of the requests at which a fault was injected.
     disturbed: BTreeSet<String>,
     /// The pairs of requests that cannot be sent again.
-    #[serde(default)]
     unsendable_pairs: BTreeSet<String>,
 }
 

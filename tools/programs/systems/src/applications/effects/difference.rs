@@ -1,5 +1,6 @@
 //! A table whose change is not the usual one, in the words of a report.
 
+use check::text::{count, shortened};
 use serde::{Deserialize, Serialize};
 
 use super::dump::{Kind, Table};
@@ -53,7 +54,7 @@ impl Difference {
         Some(Difference {
             table: table.clone(),
             detail,
-            line: shorten(line, ROW_WIDTH),
+            line: shortened(line, ROW_WIDTH, "…"),
             is_missing: surplus.is_empty(),
         })
     }
@@ -70,11 +71,12 @@ impl Difference {
                 format!("{} in `{name}`{receiver}", clauses.join(" and "))
             }
             (Detail::Counts { .. }, Kind::Stored | Kind::Expiring) => {
-                let describe = |(verb, found, usual)| format!("{verb} {} instead of {usual}", count(found, "row"));
+                let describe =
+                    |(verb, found, usual)| format!("{verb} {} instead of {usual}", count(found as u64, "row"));
                 format!("`{name}` {}", Vec::from_iter(self.unusual_counts().map(describe)).join(" and "))
             }
             (Detail::Counts { found: [found, _], usual: [usual, _] }, _) => {
-                format!("{server} accepts `{name}` {} instead of {usual}", count(*found, "time"))
+                format!("{server} accepts `{name}` {} instead of {usual}", count(*found as u64, "time"))
             }
         }
     }
@@ -161,17 +163,6 @@ fn show(row: &Row, line: &str, column: &str) -> String {
     match unmasked.get(column).or(row.get(column)) {
         None => "null".to_owned(),
         Some(text) if text.parse::<f64>().is_ok() || text.parse::<bool>().is_ok() => text.clone(),
-        Some(text) => format!("{:?}", shorten(text, VALUE_WIDTH)),
+        Some(text) => format!("{:?}", shortened(text, VALUE_WIDTH, "…")),
     }
-}
-
-fn shorten(text: &str, width: usize) -> String {
-    match text.char_indices().nth(width) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
-}
-
-fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

@@ -5,6 +5,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use check::text::shortened;
 use protocols::{Connection, Side, summarize};
 use seedbed::Addr;
 use seedbed::attempt::{SeenWrite, set_tap};
@@ -48,9 +49,5 @@ pub(super) fn of(bytes: &[u8]) -> String {
 
 fn name(connection: &mut Connection, side: Side, bytes: &[u8]) -> String {
     let text = summarize(&connection.read(side, bytes));
-    match text.char_indices().nth(MAX_NAME_CHARS) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None if text.is_empty() => format!("{} bytes", bytes.len()),
-        None => text,
-    }
+    if text.is_empty() { format!("{} bytes", bytes.len()) } else { shortened(&text, MAX_NAME_CHARS, "…") }
 }
