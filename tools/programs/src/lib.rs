@@ -16,7 +16,7 @@
 //! # Source layout
 //!
 //! Each kind of test has a directory, which implements the trait `TestKind` of the commands. What runs inside the
-//! simulation, such as the built-in client, is in the directory of the same name in `systems/src`.
+//! simulation, such as the built-in client, is in the directory of the same name in `seedbed-program-systems`.
 //!
 //! | layer | directory | contents |
 //! |---|---|---|

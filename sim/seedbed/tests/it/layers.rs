@@ -84,7 +84,7 @@ fn imports_point_downwards() {
 
 #[test]
 fn the_imports_of_the_built_in_systems_point_downwards() {
-    let source = source_directory("../tools/programs/systems");
+    let source = source_directory("../tools/program-systems");
     assert_eq!(upward_below(&source.join("lib.rs"), |code| code), [""; 0]);
 
     // These modules lie below `servers`, as the first assertion has shown.
@@ -113,7 +113,7 @@ fn only_the_boundary_the_loader_and_the_commands_handle_signals() {
         let code = fs::read_to_string(path).unwrap();
         ["libc::sigaction(", "libc::signal(", "signal_hook::"].iter().any(|call| code.contains(call))
     };
-    let tools = ["../tools/dst", "../tools/programs", "../tools/programs/systems"];
+    let tools = ["../tools/dst", "../tools/programs", "../tools/program-systems"];
     let parts = PARTS.into_iter().chain(["platform", "check", "toolchains"]).chain(tools);
     let places = [("core", "boundary"), ("loader", "arch"), ("../tools/dst", "base"), ("../tools/dst", "commands")];
     let places = places.map(|(part, directory)| source_directory(part).join(directory));

@@ -44,10 +44,10 @@ fn a_failed_build_affects_only_the_commands_that_need_programs() {
     let project = project();
     // Cargo refuses this value before it builds anything.
     let without_cargo = |line| run(project.command(line).env("CARGO_BUILD_JOBS", "0"));
-    for line in ["check native.toml", "list", "test --help"] {
+    for line in ["check native.toml", "list", "--help"] {
         without_cargo(line).expect(Exit::Passed);
     }
-    for line in ["sweep program.toml", "test -- /bin/true", "maelstrom --bin /bin/true"] {
+    for line in ["sweep program.toml", "test -- /bin/true", "help test", "maelstrom --bin /bin/true"] {
         assert_refused(without_cargo(line), "cargo build --bin dst-programs");
     }
 }

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use e2e::{Exit, Project, example, run};
 
-use crate::{DST, book, files, root, scratch};
+use crate::{DST, DST_PROGRAMS, book, files, root, scratch};
 
 /// What stands for something of the reader's, and an example of that.
 const PLACEHOLDERS: [(&str, &str); 7] = [
@@ -39,7 +39,7 @@ pub(crate) fn help_texts(path: Option<&Path>) -> BTreeMap<Vec<String>, String> {
     let mut open = vec![Vec::new()];
     open.extend(HIDDEN.map(|name| vec![name.to_owned()]));
     while let Some(words) = open.pop() {
-        let mut dst = Command::new(DST);
+        let mut dst = Command::new(DST_PROGRAMS);
         dst.envs(path.map(|path| ("PATH", path))).args(&words).arg("--help");
         let help = run(&mut dst).expect(Exit::Passed).out;
         // The commands are between the usage, which may be wrapped, and the options.

@@ -3,13 +3,13 @@
 use std::os::unix::fs::symlink;
 
 use super::link;
-use crate::DST;
+use crate::DST_PROGRAMS;
 use crate::examples::help_texts;
 
 pub(super) fn generate() -> String {
     // A `dst` that finds itself in PATH does not call itself `cargo dst`. Help in a pipe has a fixed width.
     let bin = tempfile::tempdir().unwrap();
-    symlink(DST, bin.path().join("dst")).unwrap();
+    symlink(DST_PROGRAMS, bin.path().join("dst")).unwrap();
     let texts = help_texts(Some(bin.path()));
     let sweep = &texts[&vec!["sweep".to_owned()]];
     let mut links = Vec::new();

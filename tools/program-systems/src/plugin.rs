@@ -11,16 +11,18 @@ use seedbed_linux::program;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::{maelstrom, programs, test};
+use crate::maelstrom::{self, Maelstrom};
+use crate::programs::{self, Programs};
+use crate::test::Test;
 
 /// Creates a system from the text of its scenario.
 type ReadSystem = fn(&str) -> Box<dyn DynSystem>;
 
 /// The built-in systems, by name.
 const SYSTEMS: &[(&str, ReadSystem)] = &[
-    (programs::NAME, read::<programs::Programs>),
-    (maelstrom::NAME, read::<maelstrom::Maelstrom>),
-    (seedbed::existing_tests::NAME, read::<test::Test>),
+    (programs::NAME, read::<Programs>),
+    (maelstrom::NAME, read::<Maelstrom>),
+    (seedbed::existing_tests::NAME, read::<Test>),
 ];
 
 /// The built-in systems and the loader.
