@@ -75,6 +75,7 @@
 //! | 0 | `base` | exit codes, files and outputs, signals, text, the identity of the build |
 
 #![allow(missing_docs, reason = "`seam` makes internal types public, whose plain fields have no comments")]
+#![allow(rustdoc::private_intra_doc_links, reason = "the comments of those types are for readers of the source")]
 
 mod analysis;
 mod base;
