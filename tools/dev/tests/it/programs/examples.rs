@@ -122,13 +122,20 @@ fn races_in_go_are_found_and_shrunk_to_three_preemptions() {
 
         // The command has left the scenario of the test that failed.
         let scenario = format!(".dst-test/{test}.toml");
-        let failure = first_failure(lab.dst(&format!("sweep {scenario} --seeds 100 --fail-fast --jobs 1 --json")));
-        let small = format!(".dst-test/{tag}.toml");
-        let shrunk = lab
-            .dst(&format!("shrink {scenario} {} --output {small} --json", failure["seed"]))
-            .expect(Exit::Passed)
-            .last();
-        assert!((1..=3).contains(&shrunk["after"]["preemptions"].as_u64().unwrap()), "{shrunk}");
+        let mut next_seed = 0;
+        let (small, shrunk) = loop {
+            let sweep = format!("sweep {scenario} --seeds {next_seed}..100 --fail-fast --jobs 1 --json");
+            let seed = first_failure(lab.dst(&sweep))["seed"].as_u64().unwrap();
+            let small = format!(".dst-test/{tag}-{seed}.toml");
+            let shrunk =
+                lab.dst(&format!("shrink {scenario} {seed} --output {small} --json")).expect(Exit::Passed).last();
+            // Some runs need no preemption, because the goroutine has to wait for the lock at the right moment.
+            if shrunk["after"]["preemptions"] != 0 {
+                break (small, shrunk);
+            }
+            next_seed = seed + 1;
+        };
+        assert!(shrunk["after"]["preemptions"].as_u64().unwrap() <= 3, "{shrunk}");
         lab.assert_narrative(&small, &[message, &format!(r"(?m)was preempted .* in raft.\(\*Raft\).{function}$")]);
     }
 }
