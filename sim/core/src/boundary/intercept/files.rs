@@ -18,7 +18,7 @@ macro_rules! forward {
 }
 
 forward! {
-    open: open open64; openat: openat openat64; creat: creat creat64; read: read; close: close;
+    open: open64; openat: openat openat64; creat: creat creat64;
     stat: stat stat64; lstat: lstat lstat64; newfstatat: fstatat fstatat64; statx: statx; statfs: statfs statfs64;
     access: access; faccessat2: faccessat; readlink: readlink; readlinkat: readlinkat;
     mkdir: mkdir; mkdirat: mkdirat; rmdir: rmdir; unlink: unlink; unlinkat: unlinkat; chdir: chdir;
@@ -26,6 +26,32 @@ forward! {
     link: link; linkat: linkat; symlink: symlink; symlinkat: symlinkat;
     chmod: chmod; fchmodat2: fchmodat; chown: chown; lchown: lchown; fchownat: fchownat; utimensat: utimensat;
     truncate: truncate truncate64; sync: sync; umask: umask;
+}
+
+/// The functions whose signatures the compiler compares with std's declarations.
+pub(super) mod checked {
+    use super::*;
+
+    calls! {
+        // The real function is variadic, and such a function cannot be defined before Rust 1.99. On Linux, a variadic
+        // argument is passed in the same register as a fixed one.
+        #[allow(unknown_lints, invalid_runtime_symbol_definitions)]
+        open(path: *const c_char, flags: c_int, mode: libc::mode_t) -> c_int, {
+            // SAFETY: the caller passes a C string.
+            let result = unsafe { handle(Sysno::open, [path as Word, flags.into(), mode as Word, 0, 0, 0]) };
+            result.map(|descriptor| descriptor as c_int)
+        };
+        read(descriptor: c_int, into: *mut c_void, size: usize) -> isize, {
+            // SAFETY: the caller passes a buffer of this length.
+            let result = unsafe { handle(Sysno::read, [descriptor.into(), into as Word, size as Word, 0, 0, 0]) };
+            result.map(|len| len as isize)
+        };
+        close(descriptor: c_int) -> c_int, {
+            // SAFETY: the call takes only a number.
+            let result = unsafe { handle(Sysno::close, [descriptor.into(), 0, 0, 0, 0, 0]) };
+            result.map(|status| status as c_int)
+        };
+    }
 }
 
 /// What a call on files acts on.

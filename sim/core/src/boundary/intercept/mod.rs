@@ -3,6 +3,9 @@
 //! Symbol interposition: a function that the program defines overrides the C library's function of the same name, for
 //! all code in the program. Each function here checks whether its thread is in a run, and otherwise calls the original.
 //! The C library's internal calls are not intercepted. `raw` catches the system calls that bypass the C library.
+//!
+//! Many functions declare their arguments as plain registers. Those on which std relies, such as `read` and `exit`,
+//! have their real signatures, since the compiler checks them.
 
 #![allow(unsafe_code)]
 
@@ -11,7 +14,7 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 
 use syscalls::x86_64::Sysno;
 
-use super::refuse::{End, Kind, is_inside, is_refused, report_end};
+use super::refuse::{Kind, is_inside, is_refused};
 use crate::base::seed::Seed;
 
 /// One register: a number, a pointer or a size.
@@ -44,12 +47,24 @@ fn original(known: &AtomicPtr<c_void>, name: &CStr) -> *mut c_void {
     found
 }
 
+/// Calls the C library's own function, which must have this signature.
+macro_rules! pass_on {
+    ($name:ident ($($arg:ident: $type:ty),*) -> $result:ty) => {{
+        static ORIGINAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
+        let name = concat!(stringify!($name), "\0");
+        let name = CStr::from_bytes_with_nul(name.as_bytes()).unwrap_or_default();
+        let original: unsafe extern "C" fn($($type),*) -> $result = std::mem::transmute(original(&ORIGINAL, name));
+        original($($arg),*)
+    }};
+}
+
 /// Defines interposed functions: `name(..) -> result, handler`. In a run, a handler that returns `Some` gives the
 /// result; otherwise the call goes to the original.
 macro_rules! calls {
-    ($($name:ident ($($arg:ident: $type:ty),*) -> $result:ty, $answer:expr;)*) => {
+    ($($(#[$attribute:meta])* $name:ident ($($arg:ident: $type:ty),*) -> $result:ty, $answer:expr;)*) => {
         $(
             /// As the function of this name in the C library.
+            $(#[$attribute])*
             #[unsafe(no_mangle)]
             unsafe extern "C" fn $name($($arg: $type),*) -> $result {
                 if is_inside() {
@@ -58,15 +73,8 @@ macro_rules! calls {
                         return answer;
                     }
                 }
-                static ORIGINAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
-                let name = concat!(stringify!($name), "\0");
-                let name = CStr::from_bytes_with_nul(name.as_bytes()).unwrap_or_default();
                 // SAFETY: the C library's function of this name has this signature, and takes what the caller passed.
-                unsafe {
-                    let original: unsafe extern "C" fn($($type),*) -> $result =
-                        std::mem::transmute(original(&ORIGINAL, name));
-                    original($($arg),*)
-                }
+                unsafe { pass_on!($name($($arg: $type),*) -> $result) }
             }
         )*
 
@@ -95,6 +103,7 @@ macro_rules! refused {
 // These modules use the macros above.
 #[cfg(target_arch = "x86_64")]
 mod clocks;
+mod exits;
 mod files;
 #[cfg(target_arch = "x86_64")]
 mod raw;
@@ -108,7 +117,8 @@ use files::on_path;
 /// of the processor's counter.
 #[cfg_attr(not(target_arch = "x86_64"), allow(unused_variables))]
 pub(super) fn install(seed: Seed) {
-    std::hint::black_box([LINKED, files::LINKED, refused::LINKED, refused::paths::LINKED]);
+    std::hint::black_box([LINKED, files::LINKED, files::checked::LINKED, refused::LINKED, refused::paths::LINKED]);
+    std::hint::black_box(exits::LINKED);
     #[cfg(target_arch = "x86_64")]
     {
         std::hint::black_box(trampolines::LINKED);
@@ -184,19 +194,7 @@ fn system() -> libc::utsname {
 }
 
 calls! {
-    // The exit and the identity of the process.
-    exit(code: c_int) -> c_int, {
-        report_end(End::Exit(code));
-        None
-    };
-    _exit(code: c_int) -> c_int, {
-        report_end(End::Exit(code));
-        None
-    };
-    abort() -> c_int, {
-        report_end(End::Abort);
-        None
-    };
+    // The identity of the process.
     getpid() -> c_int, Some(PROCESS);
     gettid() -> c_int, Some(PROCESS);
     getppid() -> c_int, Some(0);
