@@ -1,7 +1,7 @@
 //! What the simulator needs from the processor and the operating system, behind safe interfaces.
 //!
-//! This crate is a part of `seedbed`. It also has the types that the simulator and the loader of programs share, so
-//! that neither depends on the other.
+//! This crate is a part of `seedbed`. It also has what the simulator and the loader of programs share, so that
+//! neither depends on the other.
 
 #![allow(unsafe_code)]
 
@@ -14,5 +14,6 @@ pub mod dispatch;
 pub mod errno;
 pub mod fatal;
 pub mod isolation;
+pub mod rust;
 pub mod snapshot;
 pub mod waker;

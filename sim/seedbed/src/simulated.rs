@@ -64,9 +64,9 @@ pub use macros::scenario_tests;
 pub use macros::test;
 pub use seedbed_core::api::history;
 pub use seedbed_core::base::failure::{FailureKind, Limit, ProcessEnd, ProgramFailure, Requirement};
-#[doc(hidden)]
-pub use seedbed_core::base::text_file;
 pub use seedbed_core::base::{Counters, Failure, Phase};
+#[doc(hidden)]
+pub use seedbed_core::base::{rust, text_file};
 pub use seedbed_core::driver::job::{Job, WaitError};
 pub use seedbed_core::driver::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
 pub use seedbed_core::driver::{Injected, Sim};

@@ -69,6 +69,7 @@ pub use op_error::OpError;
 pub use per_second::PerSecond;
 pub use phase::Phase;
 pub use platform::errno::Errno;
+pub use platform::rust;
 pub use problem::Problem;
 pub(crate) use secrets::Secrets;
 pub use units::{Capacity, Date, Iops, Offset, Rate, Size, Stamp, Time};

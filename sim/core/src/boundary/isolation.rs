@@ -10,6 +10,7 @@ pub use platform::isolation::{
     End, anonymous_file, are_addresses_fixed, begin, die_with_parent, exit_as, fix_addresses,
     restart_with_fixed_addresses,
 };
+use platform::rust::{crate_of, plain_name};
 use serde::{Deserialize, Serialize};
 
 use crate::world::caller::take_resolved;
@@ -151,21 +152,20 @@ fn add_names(addresses: &[usize], names: &mut BTreeSet<String>) {
     add_names(upper, names);
 }
 
-/// The symbol that contains an address, without its hash.
+/// The symbol that contains an address, without its hash and its type arguments.
 fn name_of_static(address: usize) -> Option<String> {
     let mut name: Option<String> = None;
     // The function expects a return address, and so looks at the byte before it.
     backtrace::resolve((address + 1) as *mut _, |symbol| name = symbol.name().map(|name| format!("{name:#}")));
     // `lazy_static!` hides its value in a method of a type with the name of the static.
     let name = name?;
-    let declared = name.strip_suffix(LAZY_STATIC_SUFFIX).map(|path| path.trim_start_matches('<').to_owned());
-    Some(declared.unwrap_or(name))
+    let declared = name.strip_suffix(LAZY_STATIC_SUFFIX).map(|path| path.trim_start_matches('<'));
+    Some(plain_name(declared.unwrap_or(&name)))
 }
 
 fn is_harmless(path: &str) -> bool {
-    let mut segments = path.trim_start_matches('<').split("::");
-    let is_of_harmless_crate = segments.next().is_some_and(|name| HARMLESS_CRATES.contains(&name));
-    is_of_harmless_crate || segments.any(|name| name == CALLSITE)
+    let is_of_harmless_crate = crate_of(path).is_some_and(|name| HARMLESS_CRATES.contains(&name));
+    is_of_harmless_crate || path.split("::").any(|name| name == CALLSITE)
 }
 
 fn can_trap_counter() -> bool {

@@ -19,6 +19,7 @@ use std::ops::ControlFlow;
 use std::sync::{Mutex, PoisonError};
 
 use backtrace::Symbol;
+use platform::rust::{is_file_of_dependency, is_file_of_std, plain_name};
 
 use super::progress::Busy;
 use crate::base::FailureKind;
@@ -111,7 +112,7 @@ pub(super) fn caller_of(is_callee: fn(&str) -> bool) -> Caller {
         if is_callee(&file) {
             has_passed_callee = true;
         } else if has_passed_callee {
-            let name = symbol.name().map(|name| name.to_string()).unwrap_or_default();
+            let name = symbol.name().map(|name| plain_name(&format!("{name:#}"))).unwrap_or_default();
             return caller.visit_frame(&name, file, symbol.lineno());
         }
         ControlFlow::Continue(())
@@ -192,18 +193,10 @@ impl Display for Backtrace {
     /// Each frame on a new line.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for Frame { function, site } in self.frames.iter().take(MAX_FRAMES) {
-            let function = without_generics(function);
+            let function = plain_name(function);
             write!(f, "\n  at {site} in {function}")?;
         }
         Ok(())
-    }
-}
-
-/// Removes the generic arguments from a name without a path, such as `poll<T>`, since they can fill a screen.
-fn without_generics(function: &str) -> &str {
-    match function.split_once('<') {
-        Some((name, _)) if !name.is_empty() && !name.contains("::") => name,
-        _ => function,
     }
 }
 
@@ -213,7 +206,7 @@ fn crate_of(file: &str) -> Option<&str> {
 }
 
 fn is_library(file: &str) -> bool {
-    ["/registry/src/", "/git/checkouts/", "/vendor/"].iter().any(|directory| file.contains(directory))
+    is_file_of_dependency(file) && !is_file_of_std(file)
 }
 
 impl Caller {
@@ -283,11 +276,10 @@ fn prints_diagnostics(name: &str, file: &str) -> bool {
 
 /// Whether a file is never blamed, because it belongs to the standard library, the C library, or the simulator's core.
 fn is_runtime(file: &str) -> bool {
-    let is_std = file.starts_with("/rustc/") || file.starts_with("library/") || file.contains("/rustlib/src/");
     let is_core = is_in_crate(file, "core", "world/")
         || is_in_crate(file, "core", "kernel/")
         || is_in_crate(file, "platform", "");
-    is_std || is_core || !file.ends_with(".rs")
+    is_file_of_std(file) || is_core || !file.ends_with(".rs")
 }
 
 impl Display for Caller {
@@ -332,6 +324,46 @@ mod tests {
         // Without a library, the caller of std is blamed. Without any frame, the panic keeps its own location.
         assert_eq!(stack(&[own]).culprit((std, 7)), (own, 1));
         assert_eq!(stack(&[]).culprit((bytes, 7)), (bytes, 7));
+    }
+
+    #[test]
+    fn std_is_recognised_wherever_it_was_built() {
+        for directory in [
+            "",
+            "/rustc/0123abcd/",
+            "/home/me/.rustup/toolchains/stable/lib/rustlib/src/rust/",
+            "/usr/src/rustc-1.99.1/",
+            "/usr/src/debug/rust/rustc-1.99.1-src/",
+            "/usr/src/debug/rust-1.99.1-1.fc45.x86_64/",
+            "/builddir/build/BUILD/rust-1.99.1-build/rustc-1.99.1-src/",
+            "/build/rustc-1.99.1-src/",
+        ] {
+            let own = "/me/adapter/src/main.rs";
+            let std = format!("{directory}library/core/src/time.rs");
+            assert_eq!(stack(&[own]).culprit((&std, 7)), (own, 1), "{directory}");
+        }
+        for file in ["/rust/deps/hashbrown-0.16.1/src/map.rs", "/usr/src/rustc-1.99.1/vendor/hashbrown/src/map.rs"] {
+            assert!(is_runtime(file) && !is_library(file), "{file}");
+        }
+    }
+
+    #[test]
+    fn a_project_may_have_a_directory_named_library() {
+        for file in [
+            "/me/library/core/src/lib.rs",
+            "/me/rust-101/library/core/src/lib.rs",
+            "/usr/src/app/library/std/src/lib.rs",
+            "library/src/lib.rs",
+            "library/loans/src/lib.rs",
+        ] {
+            assert!(!is_runtime(file), "{file}");
+        }
+    }
+
+    #[test]
+    fn a_library_is_recognised_by_its_trimmed_path() {
+        assert!(is_library("/cargo/registry/6f17d22d/db-2/src/log.rs") && is_library("/cargo/git/6f17/abc/src/log.rs"));
+        assert!(!is_library("./src/log.rs") && !is_library("/cargo/deps/db-2/src/log.rs"));
     }
 
     #[test]

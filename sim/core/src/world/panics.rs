@@ -4,6 +4,8 @@ use std::any::Any;
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 
+use platform::rust::is_file_of_std;
+
 use super::caller::{Backtrace, is_simulator};
 use super::{Passthrough, World, context, fatal, with};
 use crate::base::failure::short;
@@ -66,7 +68,7 @@ pub(super) fn record(info: &PanicHookInfo<'_>) {
 /// information.
 fn backtrace_from(file: &str) -> Backtrace {
     let _reads_the_program = Passthrough::begin();
-    let is_foreign = file.starts_with('/') || file.starts_with("library/");
+    let is_foreign = file.starts_with('/') || is_file_of_std(file);
     if is_foreign && !is_simulator(file) { Backtrace::capture() } else { Backtrace::default() }
 }
 

@@ -1,8 +1,8 @@
 //! Describes the threads of a program for failures and for the trace: their backtraces, and what they are waiting for.
 
 use loader::{Context, Frame, GOROOT, is_generated};
-use seedbed_core::base::Time;
 use seedbed_core::base::failure::short;
+use seedbed_core::base::{Time, rust};
 use seedbed_core::trace::{Kind, Payload, Preemption};
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
@@ -17,24 +17,22 @@ pub(super) const MAX_FRAMES: usize = 12;
 
 /// Whether a source file belongs to the standard library of Rust or Go. The tests of Go's library do not count.
 pub(super) fn is_file_of_std(file: &str) -> bool {
-    file.starts_with("/rustc/")
-        || file.contains("/rustlib/")
-        || file.starts_with("library/")
-        || (file.starts_with(GOROOT) && !file.ends_with("_test.go"))
+    rust::is_file_of_std(file) || (file.starts_with(GOROOT) && !file.ends_with("_test.go"))
 }
 
 /// Whether a frame belongs to the program, and not to std, the C library or code that Go has generated.
 pub(super) fn is_own(frame: &Frame) -> bool {
     let is_std = |name: &str| {
-        ["std::", "core::", "alloc::", "__rust", "__tsan", "atomics::"].iter().any(|start| name.starts_with(start))
+        let is_of_std = matches!(rust::crate_of(name), Some("std" | "core" | "alloc" | "atomics"));
+        is_of_std || name.starts_with("__rust") || name.starts_with("__tsan")
     };
     if !frame.is_in_executable {
         return false;
     }
     match &frame.site {
         Some((file, _)) => !is_file_of_std(file) && !is_generated(file),
-        // Without debug information there is only the name. That of a trait method begins with `<`.
-        None => !is_std(frame.function.trim_start_matches('<')) && !["main", "_start"].contains(&&*frame.function),
+        // Without debug information there is only the name.
+        None => !is_std(&frame.function) && !["main", "_start"].contains(&&*frame.function),
     }
 }
 

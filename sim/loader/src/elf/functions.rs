@@ -178,7 +178,54 @@ impl Function<'_> {
     }
 }
 
-/// The name of a Rust function without its hash. Other symbols stay as they are.
+/// The name of a Rust function without its hash, and without the type arguments of its instance. Other symbols stay as
+/// they are.
 pub(crate) fn demangled(symbol: &[u8]) -> String {
-    format!("{:#}", rustc_demangle::demangle(&String::from_utf8_lossy(symbol)))
+    let name = format!("{:#}", rustc_demangle::demangle(&String::from_utf8_lossy(symbol)));
+    // Only the mangling v0 has this prefix, and tells instances apart.
+    if symbol.starts_with(b"_R") { platform::rust::plain_name(&name) } else { name }
+}
+
+#[cfg(test)]
+mod tests {
+    use platform::rust::{crate_of, plain_name};
+
+    use super::*;
+
+    #[test]
+    fn both_manglings_give_a_generic_function_one_name() {
+        for symbol in ["_ZN5store6append17h0123456789abcdefE", "_RINvCs1_5store6appendhEB2_"] {
+            assert_eq!(demangled(symbol.as_bytes()), "store::append");
+        }
+    }
+
+    #[test]
+    fn a_name_loses_the_types_of_its_instance() {
+        for (name, plain) in [
+            ("<store::Log<u8>>::append::<fn() -> u8>::{closure#10}", "store::Log::append::{{closure}}"),
+            ("<store::Log<<u8 as a::B>::C> as std::io::Write>::flush", "<store::Log as std::io::Write>::flush"),
+            ("<store::Error as core::convert::From<u8>>::from", "<store::Error as core::convert::From<u8>>::from"),
+            ("<<store::Log>::open::{closure#0} as a::B>::run", "<store::Log::open::{{closure}} as a::B>::run"),
+            ("<<store::Log>::open::Guard>::new", "store::Log::open::Guard::new"),
+            ("<[store::Key<u8>]>::sort", "<[store::Key]>::sort"),
+            ("<dyn store::Log<u8>>::len", "<dyn store::Log>::len"),
+            ("core::slice::<impl [T]>::sort", "core::slice::<impl [T]>::sort"),
+            ("{async_fn#0}<store::Log>", "{async_fn#0}"),
+            ("cut<off", "cut<off"),
+        ] {
+            assert_eq!(plain_name(name), plain);
+            assert_eq!(plain_name(plain), plain);
+        }
+    }
+
+    #[test]
+    fn a_method_of_a_primitive_type_belongs_to_std() {
+        for name in ["<[store::Key]>::sort", "<str>::len", "<&str as core::fmt::Debug>::fmt", "core::mem::swap"] {
+            assert_eq!(crate_of(name), Some("core"), "{name}");
+        }
+        for name in ["store::run", "<store::Log>::len", "<dyn store::Log>::len", "<u8 as store::Key>::hash"] {
+            assert_eq!(crate_of(name), Some("store"), "{name}");
+        }
+        assert_eq!(crate_of("main"), None);
+    }
 }

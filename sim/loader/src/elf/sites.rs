@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use iced_x86::{Instruction, Mnemonic, OpKind};
+use platform::rust::crate_of;
 
 use super::MappedFile;
 use super::functions::demangled;
@@ -27,9 +28,9 @@ const GO_OPERATIONS: [&str; 8] = [
 /// The prefix of the functions in `guest/atomics.rs`.
 const COUNTED_ATOMICS: &str = "__tsan_atomic";
 
-/// The beginnings of the names of the Rust functions that perform atomic operations only for their callers: those of
-/// the standard library, of libtest, and of `guest/atomics.rs`.
-const RUST_WRAPPERS: [&str; 6] = ["core::", "std::", "alloc::", "test::", "atomics::", COUNTED_ATOMICS];
+/// The crates whose functions perform atomic operations only for their callers: the standard library, libtest, and
+/// `guest/atomics.rs`.
+const RUST_WRAPPERS: [&str; 5] = ["core", "std", "alloc", "test", "atomics"];
 
 /// A part of the mangled name of HotSpot's `CompilationPolicy::method_back_branch_event`, as in OpenJDK 17 and 25. It
 /// leaves out the parameters and the beginning of the class's name, which vary between releases.
@@ -90,8 +91,7 @@ pub(crate) fn callers_of_atomics(file: &MappedFile) -> Vec<(Range<u64>, String)>
 }
 
 fn is_wrapper(function: &str) -> bool {
-    // The name of a trait method begins with `<`.
-    RUST_WRAPPERS.iter().any(|start| function.trim_start_matches('<').starts_with(start))
+    function.starts_with(COUNTED_ATOMICS) || crate_of(function).is_some_and(|name| RUST_WRAPPERS.contains(&name))
 }
 
 /// Whether an executable was built with counted atomics.

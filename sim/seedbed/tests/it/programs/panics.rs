@@ -6,6 +6,10 @@ use super::*;
 
 const IDENTITY: &str = "program:subject:panic:src/bin/subject/panics.rs:8";
 
+/// The file in which the subject's panic `in-std` is located, and the signature that it gets.
+const FILE_OF_STD: &str = "/library/core/src/time.rs";
+const CALLER_OF_STD: &str = "program:subject:panic:programs/src/bin/subject/panics.rs";
+
 /// Each panic of the subject that is noticed, with the end of its place and what follows.
 const NOTICED: [(&str, &str); 5] = [
     ("thread", ":8:5: first\n  second\n  in thread 101 (worker)\n"),
@@ -68,8 +72,31 @@ fn no_hook_hides_a_panic() {
 #[test]
 fn a_panic_in_std_is_attributed_to_its_caller() {
     let failure = failures_of(subject("panics in-std"), 1).remove(0);
-    assert!(failure.explanation.contains("panicked at /rustc/"), "{}", failure.explanation);
-    assert_eq!(failure.signature, "program:subject:panic:programs/src/bin/subject/panics.rs");
+    assert!(failure.explanation.contains(FILE_OF_STD), "{}", failure.explanation);
+    assert_eq!(failure.signature, CALLER_OF_STD);
+}
+
+#[test]
+fn a_panic_in_the_std_of_a_distribution_is_attributed_to_its_caller() {
+    let failure = failures_of(subject("panics in-std"), 1).remove(0);
+    let (before_file, _) = failure.explanation.split_once(FILE_OF_STD).unwrap();
+    let (_, built_in) = before_file.rsplit_once(' ').unwrap();
+    // A path of the same length leaves all offsets in the executable valid.
+    let debian = format!("{:0<1$}", "/usr/src/rustc-1.", built_in.len());
+    let mut bytes = std::fs::read(built("subject")).unwrap();
+    for start in 0..bytes.len() {
+        if bytes[start] == b'/' && bytes[start..].starts_with(built_in.as_bytes()) {
+            bytes[start..][..built_in.len()].copy_from_slice(debian.as_bytes());
+        }
+    }
+
+    let directory = tempfile::tempdir().unwrap();
+    let moved = directory.path().join("subject");
+    std::fs::copy(built("subject"), &moved).unwrap();
+    std::fs::write(&moved, bytes).unwrap();
+    let failure = failures_of(Program::new(&moved).args(["panics", "in-std"]), 1).remove(0);
+    assert!(failure.explanation.contains(&(debian + FILE_OF_STD)), "{}", failure.explanation);
+    assert_eq!(failure.signature, CALLER_OF_STD);
 }
 
 #[test]

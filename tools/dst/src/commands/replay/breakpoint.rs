@@ -14,6 +14,7 @@ use anyhow::{Context, Result};
 use backtrace::Backtrace;
 use owo_colors::OwoColorize;
 use seedbed::host::RunningThread;
+use seedbed::rust::{is_file_of_dependency, is_file_of_std};
 use seedbed::scenario::suggest;
 use seedbed::trace::{Kind, Payload, Record};
 use seedbed::{BreakAt, Counters, Stamp};
@@ -25,12 +26,8 @@ use crate::base::text::count;
 use crate::catalog::programs;
 use crate::commands::console::Console;
 
-/// A backtrace omits files with these directories in their path: the standard library, dependencies and the harness.
-const HIDDEN: [&str; 10] = [
-    "/rustc/",
-    "/rustlib/",
-    "/registry/src/",
-    "/rust/deps/",
+/// The directories of the simulator. A backtrace omits their files, and those of the standard library and dependencies.
+const HIDDEN: [&str; 6] = [
     "/sim/core/src/",
     "/sim/harness/src/",
     "/sim/linux/src/",
@@ -198,7 +195,8 @@ fn frames(mut stack: Backtrace) -> String {
     stack.resolve();
     let is_shown = |file: &Path| {
         let path = file.to_string_lossy();
-        path.ends_with(".rs") && !HIDDEN.iter().any(|directory| path.contains(directory))
+        let is_foreign = is_file_of_std(&path) || is_file_of_dependency(&path);
+        path.ends_with(".rs") && !is_foreign && !HIDDEN.iter().any(|directory| path.contains(directory))
     };
     let symbols = stack.frames().iter().flat_map(|frame| frame.symbols());
     let mut places: Vec<(&Path, u32)> = symbols.filter_map(|symbol| symbol.filename().zip(symbol.lineno())).collect();

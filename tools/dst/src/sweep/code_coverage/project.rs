@@ -2,6 +2,7 @@
 //! which would fill the screen. The guess only selects what is shown there, and changes no number.
 
 use seedbed::host::CodeMap;
+use seedbed::rust::is_file_of_std;
 
 /// The parts of paths that mark dependencies, and the code that `protoc` generates.
 const FOREIGN: [&str; 5] = ["/vendor/", "/pkg/mod/", "/.cargo/", "/include/c++/", ".pb."];
@@ -46,7 +47,7 @@ impl Project {
 
     /// Whether a source file seems to be the program's own.
     pub(super) fn owns(&self, path: &str) -> bool {
-        path.starts_with(&self.directory) && !FOREIGN.iter().any(|part| path.contains(part))
+        path.starts_with(&self.directory) && !is_file_of_std(path) && !FOREIGN.iter().any(|part| path.contains(part))
     }
 }
 
@@ -61,6 +62,8 @@ mod tests {
             ("example.com/db/cmd/db/main.go", "example.com/db/wal/wal.go", "example.com/db/api/rpc.pb.go"),
             ("/home/me/db/main.go", "/home/me/db/wal/wal.go", "/home/me/go/pkg/mod/example.com/log@v1/log.go"),
             ("/src/main.c", "/src/wal/wal.c", "/usr/include/stdio.h"),
+            ("/usr/src/db/main.rs", "/usr/src/db/library/core/src/a.rs", "/usr/src/rustc-1.99.1/library/core/src/a.rs"),
+            ("/home/me/db/main.rs", "/home/me/db/a.rs", "/home/me/rust/lib/rustlib/src/rust/library/core/src/a.rs"),
         ] {
             let project = Project::around(main).unwrap();
             assert!(project.owns(own) && !project.owns(foreign), "{main}");

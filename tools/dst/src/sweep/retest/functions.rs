@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 
 use anyhow::Result;
 use seedbed::host::ReachedCode;
+use seedbed::rust::crate_of;
 
 use crate::catalog::{inputs, programs};
 use crate::exec::batch::Batch;
@@ -69,8 +70,7 @@ impl Reached {
     }
 }
 
-/// Whether the first path in a name such as `<&str as core::fmt::Display>::fmt` is in one of the [`RUNTIME_CRATES`].
+/// Whether a function seems to be in one of the [`RUNTIME_CRATES`].
 fn is_in_runtime(function: &str) -> bool {
-    let Some((start, _)) = function.split_once("::") else { return function == "rust_eh_personality" };
-    start.rsplit(['<', '&', ' ']).next().is_some_and(|name| RUNTIME_CRATES.contains(&name))
+    function == "rust_eh_personality" || crate_of(function).is_some_and(|name| RUNTIME_CRATES.contains(&name))
 }
