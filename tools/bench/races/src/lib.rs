@@ -8,6 +8,7 @@
 //! library and tokio, and `dst test` repeats it with many seeds.
 #![cfg(test)]
 
+#[allow(deprecated, reason = "the successor of `fetch_update` needs Rust 1.95")]
 mod atomics;
 mod locks;
 mod tasks;

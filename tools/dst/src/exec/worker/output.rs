@@ -46,6 +46,7 @@ impl Shown {
         Arc::new(Shown { observer: self.observer.clone(), left: usize::MAX.into() })
     }
 
+    #[allow(deprecated, reason = "the successor of `fetch_update` needs Rust 1.95")]
     fn line(&self, line: &str) {
         let take = |left: usize| left.checked_sub(1);
         match self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {
