@@ -31,6 +31,8 @@ enum Source {
     Tests(PathBuf, Vec<String>),
     /// The same without counted atomics.
     PlainTests(PathBuf, Vec<String>),
+    /// The same, with the profile that has made the executable at the last path.
+    TestsBuiltAs(PathBuf, Vec<String>, PathBuf),
     /// The `go` command, and the import path of a package.
     GoTests(GoCommand, String),
     /// The `go` command. The name is the path of a helper of tests.
@@ -63,6 +65,13 @@ impl Executable {
     /// As [`Executable::cargo_test`], but it is the very build of `cargo test`, whose atomics are not counted.
     pub fn plain_cargo_test(directory: impl Into<PathBuf>, flags: &[String], name: &str) -> Executable {
         Executable { name: name.to_owned(), source: Source::PlainTests(directory.into(), flags.to_vec()) }
+    }
+
+    /// As [`Executable::plain_cargo_test`], with the unknown profile that has made the executable at `earlier`.
+    #[doc(hidden)]
+    pub fn cargo_test_built_as(directory: &str, flags: &[String], name: &str, earlier: &str) -> Executable {
+        let source = Source::TestsBuiltAs(directory.into(), flags.to_vec(), earlier.into());
+        Executable { name: name.to_owned(), source }
     }
 
     /// The tests of a Go package, built as `go test` would build them. The executable is named after the import path.
@@ -154,6 +163,9 @@ impl Executable {
             Source::Cargo(directory, bin, options) => build_binary(directory, bin, options, loader::ATOMICS_OBJECT),
             Source::Tests(directory, flags) => build_test(directory, flags, name, Some(loader::ATOMICS_OBJECT)),
             Source::PlainTests(directory, flags) => build_test(directory, flags, name, None),
+            Source::TestsBuiltAs(directory, flags, earlier) => {
+                Ok(TestTarget::build_as(directory, flags, earlier)?.path)
+            }
             Source::GoTests(go, import_path) => go.build(import_path),
             Source::GoHelper(go) => go.build_helper(Path::new(name)),
             Source::Installed(path) if path.components().count() > 1 => Ok(path.clone()),

@@ -17,7 +17,7 @@ use seedbed_core::trace::digest::hash_bytes;
 use serde::{Deserialize, Serialize};
 
 use super::ExecutableError;
-use super::cargo_json::Metadata;
+use super::cargo_json::{Artifact, MESSAGES, Metadata};
 use super::tool::output;
 
 /// The flags that run the pass, without its calls at the entry and the exit of each function.
@@ -28,7 +28,7 @@ const BACKTRACE_FLAGS: &str = "-Cforce-frame-pointers=yes -Cstrip=none";
 
 /// If a build has an explicit target, Cargo passes `--target` to rustc for everything except build scripts and
 /// procedural macros. The wrapper relies on that to leave those two uninstrumented.
-const TARGET: &str = "x86_64-unknown-linux-gnu";
+pub(super) const TARGET: &str = "x86_64-unknown-linux-gnu";
 
 /// The variable for Cargo's `build.build-dir`.
 pub(super) const BUILD_DIRECTORY: &str = "CARGO_BUILD_BUILD_DIR";
@@ -68,15 +68,6 @@ impl BuildOptions {
             flags.push(format!("--profile={profile}"));
         }
         flags
-    }
-
-    /// The directory in which Cargo puts the results of the profile.
-    fn profile_directory(&self) -> &str {
-        match self.profile.as_deref() {
-            None | Some("dev" | "test") => "debug",
-            Some("bench") => "release",
-            Some(profile) => profile,
-        }
     }
 }
 
@@ -191,12 +182,17 @@ pub fn build_binary(
     }
 
     let mut cargo = workspace.cargo_into("build", &options.flags(), &target);
-    cargo.args(["--package", package, "--bin", bin]);
+    cargo.args(["--package", package, "--bin", bin, MESSAGES]);
+    if options.profile.is_none() {
+        // `build.profile` can make another one Cargo's default.
+        cargo.arg("--profile=dev");
+    }
     if io::stderr().is_terminal() {
         cargo.stderr(Stdio::inherit());
     }
-    output(&mut cargo, "").map_err(failed)?;
-    Ok(target.join(TARGET).join(options.profile_directory()).join(bin))
+    let artifacts = Artifact::all_in(&output(&mut cargo, "").map_err(failed)?);
+    let artifact = artifacts.into_iter().find(|artifact| artifact.target.name == bin);
+    Ok(artifact.ok_or_else(|| failed("Cargo has reported no executable".to_owned()))?.executable.into())
 }
 
 /// The package that has a binary. Naming it keeps the features of the other packages out of the build.

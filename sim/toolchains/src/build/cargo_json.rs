@@ -7,6 +7,9 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
+/// The option with which a build writes JSON messages, and still shows its errors as text.
+pub(super) const MESSAGES: &str = "--message-format=json-render-diagnostics";
+
 /// The output of `cargo metadata --no-deps`.
 #[derive(Clone, Deserialize)]
 pub(super) struct Metadata {
@@ -55,4 +58,11 @@ pub(super) struct Artifact {
     pub executable: String,
     pub manifest_path: PathBuf,
     pub target: Target,
+}
+
+impl Artifact {
+    /// The executables in the JSON messages of a build.
+    pub(super) fn all_in(messages: &str) -> Vec<Artifact> {
+        messages.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
 }

@@ -4,6 +4,7 @@ mod cargo;
 mod cargo_json;
 mod go;
 mod go_helpers;
+mod profile;
 mod test_target;
 mod tool;
 

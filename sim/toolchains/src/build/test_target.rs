@@ -11,7 +11,8 @@ use std::{env, fs, io};
 
 use super::ExecutableError;
 use super::cargo::{BUILD_DIRECTORY, Workspace, metadata, override_flags, tool};
-use super::cargo_json::{Artifact, Metadata, Target};
+use super::cargo_json::{Artifact, MESSAGES, Metadata, Target};
+use super::profile::{OutputDirectory, Profiles, resolved};
 use super::tool::output;
 
 /// The command that Cargo starts in place of each test executable. Cargo splits it at spaces, so the shell script
@@ -79,6 +80,28 @@ impl TestTarget {
             .map_err(|why| ExecutableError(format!("cannot build the tests in {}: {why}", directory.display())))
     }
 
+    /// Builds again the ordinary test executable that was at the path `earlier`, if nobody knows its profile. The
+    /// options must select its target and its features.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a build does, or if Cargo reports that path for none of the builds.
+    pub fn build_as(directory: &Path, flags: &[String], earlier: &Path) -> Result<TestTarget, ExecutableError> {
+        let failed = |why| ExecutableError(format!("cannot build `{}` again: {why}", earlier.display()));
+        let metadata = metadata(directory, flags).map_err(failed)?;
+        for candidate in Profiles::of(&metadata.workspace_root).candidates(earlier, &metadata.build_directory()) {
+            let targets = TestTarget::build(directory, &[flags, &candidate].concat(), None)?;
+            if let Some(target) = targets.into_iter().find(|target| resolved(&target.path) == resolved(earlier)) {
+                return Ok(target);
+            }
+        }
+        Err(failed(
+            "its profile is unknown, and another build may lack the bug; repeat the failure under `cargo test`, or \
+             remove `built_as` from the scenario and add `--profile=NAME` to its `flags`"
+                .to_owned(),
+        ))
+    }
+
     /// Describes the test executable that has started this process, from which it has the variables of Cargo. `kind` is
     /// `lib`, `bin` or `test`.
     ///
@@ -101,7 +124,7 @@ impl TestTarget {
         let directory = member.manifest_path.parent().ok_or_else(missing)?;
         env.insert("CARGO_MANIFEST_DIR".to_owned(), directory.display().to_string());
 
-        Ok(TestTarget {
+        let mut test = TestTarget {
             name: format!("{package}/{kind}/{}", target.name),
             path: path.to_owned(),
             has_harness: true,
@@ -109,30 +132,55 @@ impl TestTarget {
             workspace: metadata.workspace_root.clone(),
             target_directory: metadata.target_directory.clone(),
             build_directory: metadata.build_directory(),
-        })
+        };
+        // The metadata know nothing of a `--target-dir` on the command line.
+        if !resolved(path).starts_with(resolved(&test.build_directory))
+            && let Some(output) = test.output_directory(&test.target_directory)
+        {
+            test.build_directory = output.root;
+        }
+        Ok(test)
     }
 
-    /// As [`TestTarget::of_parent`], on a host that only runs tests, for example from an archive of nextest. The
-    /// directories follow from Cargo's conventions.
+    /// As [`TestTarget::of_parent`], on a host that only runs tests, for example from an archive of nextest.
     fn without_cargo(path: &Path, name: String) -> io::Result<TestTarget> {
         let package = env::current_dir()?;
         let workspace = package.ancestors().find(|directory| directory.join("Cargo.lock").exists()).unwrap_or(&package);
-        // The executable is `TARGET/PROFILE/deps/NAME`, unless it has been copied.
         let directory = path.parent().unwrap_or(&package);
-        let target_directory =
-            directory.ancestors().nth(2).filter(|_| directory.ends_with("deps")).unwrap_or(directory);
 
         let mut env = inherited_cargo_variables();
         env.insert("CARGO_MANIFEST_DIR".to_owned(), package.display().to_string());
-        Ok(TestTarget {
+        let mut test = TestTarget {
             name,
             path: path.to_owned(),
             has_harness: true,
             env,
             workspace: workspace.to_owned(),
-            target_directory: target_directory.to_owned(),
-            build_directory: target_directory.to_owned(),
-        })
+            target_directory: directory.to_owned(),
+            build_directory: directory.to_owned(),
+        };
+        if let Some(output) = test.output_directory(&workspace.join("target")) {
+            if path.starts_with(&output.root) {
+                test.build_directory.clone_from(&output.root);
+            }
+            test.target_directory = output.root;
+        }
+        Ok(test)
+    }
+
+    /// The options of `cargo test` that select the profile and the target of this executable, if its variables tell
+    /// them. Of the profiles that share an output directory, they name `test` and `release`.
+    pub fn profile_flags(&self) -> Option<Vec<String>> {
+        Some(self.output_directory(&self.target_directory)?.flags)
+    }
+
+    fn output_directory(&self, target_directory: &Path) -> Option<OutputDirectory> {
+        // The variables of another package are inherited, and describe another build.
+        let (package, _) = self.name.split_once('/')?;
+        if self.env.get("CARGO_PKG_NAME")? != package {
+            return None;
+        }
+        Profiles::of(&self.workspace).output_directory(self.env.get("LD_LIBRARY_PATH")?, &self.path, target_directory)
     }
 
     /// Describes an executable, given the record that the [`RUNNER`] has printed for it.
@@ -174,9 +222,8 @@ fn build_targets(directory: &Path, flags: &[String], atomics: Option<&[u8]>) -> 
     };
 
     let mut build = cargo_test(directory, instrumented.as_ref(), flags);
-    build.args(["--no-run", "--message-format=json-render-diagnostics"]).stderr(Stdio::inherit());
-    let messages = output(&mut build, "")?;
-    let artifacts: Vec<Artifact> = messages.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+    build.args(["--no-run", MESSAGES]).stderr(Stdio::inherit());
+    let artifacts = Artifact::all_in(&output(&mut build, "")?);
 
     // The second command builds nothing. It shows which executables Cargo would start, and with which variables.
     let mut dry_run = cargo_test(directory, instrumented.as_ref(), flags);

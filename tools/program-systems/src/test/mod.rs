@@ -48,6 +48,7 @@ pub(crate) struct Test {
     project: String,
     flags: Vec<String>,
     plain_build: bool,
+    built_as: Option<String>,
     target: String,
     helpers: Vec<String>,
     env: BTreeMap<String, String>,
@@ -68,6 +69,10 @@ pub(crate) struct Params {
     /// Whether a Rust test is built as by `cargo test`, and so without counted atomics.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     plain_build: bool,
+    /// The path of the executable of a plain build whose profile is unknown. The test is built with the profile for
+    /// which Cargo reports this path, or not at all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    built_as: Option<String>,
     /// The Cargo target as `PACKAGE/KIND/NAME`, the import path of the Go package, or the name of the command.
     target: String,
     /// The absolute paths of the commands and plugins that a Go test starts. Each is built from the Go file with the
@@ -135,7 +140,7 @@ impl System for Test {
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {
-        let Test { runner, project, flags, plain_build, target, helpers, env } = self;
+        let Test { runner, project, flags, plain_build, built_as, target, helpers, env } = self;
         let expand = expander();
         let project = &expand(project);
         let flags = &Vec::from_iter(flags.iter().map(&expand));
@@ -152,7 +157,10 @@ impl System for Test {
         // The default system, which stands for no particular scenario, has no target to build.
         if !target.is_empty() {
             m.executable(match runner {
-                Runner::Cargo if *plain_build => Executable::plain_cargo_test(project, flags, target),
+                Runner::Cargo if *plain_build => match built_as {
+                    Some(earlier) => Executable::cargo_test_built_as(project, flags, target, &expand(earlier)),
+                    None => Executable::plain_cargo_test(project, flags, target),
+                },
                 Runner::Cargo => Executable::cargo_test(project, flags, target),
                 Runner::Go => Executable::go_test(go, target),
                 Runner::Command => Executable::installed(ENV).named(target),
@@ -163,11 +171,12 @@ impl System for Test {
     fn build(&self, params: &Params, cluster: &mut Topology) {
         // `self` has the keys as the file states them, and `params` has them after the draws of this seed. They differ
         // only if one of them is drawn.
-        let Params { runner, project, flags, plain_build, target, helpers, env, .. } = params.clone();
-        let drawn = Test { runner, project, flags, plain_build, target, helpers, env };
+        let Params { runner, project, flags, plain_build, built_as, target, helpers, env, .. } = params.clone();
+        let drawn = Test { runner, project, flags, plain_build, built_as, target, helpers, env };
         if drawn != *self {
             cluster.refuse(Diagnostic::error(
-                "`runner`, `project`, `flags`, `plain_build`, `target`, `helpers` and `env` cannot be drawn",
+                "`runner`, `project`, `flags`, `plain_build`, `built_as`, `target`, `helpers` and `env` \
+                 cannot be drawn",
             ));
         }
         if let Some(name) = params.pass_env.iter().find(|name| variables::get(name).is_none()) {

@@ -65,6 +65,8 @@ mod test_go;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test_host;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod test_profiles;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test_rows;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test_search;

@@ -2,7 +2,6 @@
 //!
 //! The test's process starts `dst test` with this flag, which then runs the same executable in the simulator.
 
-use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{env, io, thread};
@@ -78,7 +77,7 @@ impl ClusterTest {
         })
     }
 
-    /// The flags with which `cargo test` builds the executable again.
+    /// The flags with which `cargo test` builds the executable again, except for its profile.
     fn flags(&self, target: &TestTarget) -> Vec<String> {
         let name = target.name.rsplit('/').next().unwrap_or_default();
         let selection = if self.kind == "lib" { "--lib".to_owned() } else { format!("--{}={name}", self.kind) };
@@ -86,20 +85,6 @@ impl ClusterTest {
         if !self.features.is_empty() {
             flags.push(format!("--features={}", self.features));
         }
-        if let Some(profile) = self.profile()
-            && profile != "debug"
-        {
-            flags.push(format!("--profile={}", profile.display()));
-        }
         flags
-    }
-
-    /// The profile of the executable, whose path ends in `PROFILE/deps/NAME`.
-    fn profile(&self) -> Option<&OsStr> {
-        let directory = self.executable.parent()?;
-        if !directory.ends_with("deps") {
-            return None;
-        }
-        directory.parent()?.file_name()
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Cargo {
     /// Whether `filters` and `skipped` match only whole names.
     pub is_exact: bool,
     pub ignored: Ignored,
-    /// The only target, if `cargo test` has built it already.
+    /// The only target, if `cargo test` has built it already. `flags` then lack its profile.
     pub built: Option<TestTarget>,
 }
 
@@ -46,13 +46,23 @@ impl Cargo {
 
     fn suite(&self, target: TestTarget, settings: &Settings, simulator: Simulator<'_>) -> Result<Suite> {
         let directory = PathBuf::from(target.env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str));
+        let mut flags = self.flags.clone();
+        let mut built_as = None;
+        if self.built.is_some() {
+            match target.profile_flags() {
+                Some(profile) => flags.extend(profile),
+                None => built_as = Some(target.path),
+            }
+        }
+
         let mut env = target.env;
         let secret_env = cargo_variables::take_private(&mut env, &directory);
         provide_variables(secret_env.clone().into_iter().chain(settings.secret_env.clone()).collect());
         let mut suite = Suite {
             runner: Runner::Cargo,
-            flags: self.flags.clone(),
+            flags,
             is_plain_build: self.built.is_some(),
+            built_as,
             expectations: TestExpectations::load(&directory)?,
             directory,
             helpers: Vec::new(),

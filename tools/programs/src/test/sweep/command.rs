@@ -64,6 +64,7 @@ impl TestCommand {
 
         Ok(Suite {
             is_plain_build: false,
+            built_as: None,
             name: program.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             runner: Runner::Command,
             flags: Vec::new(),

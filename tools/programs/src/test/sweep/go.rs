@@ -55,6 +55,7 @@ impl Go {
         let scratch = scratch_directory(directory).map_err(|error| BadInput::error(error.to_string(), WRITABLE))?;
         Ok(Suite {
             is_plain_build: false,
+            built_as: None,
             runner: Runner::Go,
             flags: self.flags.clone(),
             env,

@@ -134,6 +134,8 @@ pub(crate) struct Suite {
     /// Whether this is a cluster test that `cargo test` has built and handed over. Unlike the builds of `dst test`, it
     /// is not instrumented for preemption at atomic operations.
     pub is_plain_build: bool,
+    /// The executable of such a test, if `flags` lack its profile because that is unknown.
+    pub built_as: Option<PathBuf>,
     /// The working directory of the tests.
     pub directory: PathBuf,
     /// The variables that the framework sets, which take precedence over the inherited ones.
@@ -326,6 +328,9 @@ impl<'a> Case<'a> {
         }))?;
         if self.suite.is_plain_build {
             system.insert("plain_build".to_owned(), true.into());
+        }
+        if let Some(executable) = &self.suite.built_as {
+            system.insert("built_as".to_owned(), toml::Value::try_from(executable)?);
         }
         if self.sharing == Sharing::UntilFaultPoint {
             system.insert("fault_points".to_owned(), true.into());
