@@ -14,7 +14,7 @@ use serde_json::json;
 use super::test::empty_project;
 use super::{Running, children, is_alive};
 
-const TARGET: &str = "x86_64-unknown-linux-gnu";
+pub(super) const TARGET: &str = "x86_64-unknown-linux-gnu";
 
 /// A Cargo package with these files.
 pub(super) fn package(files: &[(&str, &str)]) -> Project {
@@ -83,16 +83,19 @@ fn a_separate_build_directory_never_has_our_builds() {
 #[ignore = "slow: .ci/run slow"]
 fn examples_are_built_whenever_cargo_builds_them() {
     let test = r#"#[test] fn starts() {
-        let example = std::env::current_exe().unwrap().parent().unwrap().with_file_name("examples/hello");
+        let example = std::path::Path::new(env!("CARGO_BIN_EXE_tool")).with_file_name("examples/hello");
         assert!(std::process::Command::new(example).status().unwrap().success());
     }"#;
     let library = "//! ```\n//! a doctest that does not compile\n//! ```";
     let project = package(&[("src/lib.rs", library), ("examples/hello.rs", "fn main() {}"), ("tests/start.rs", test)]);
+    project.write("src/main.rs", "fn main() {}");
     project.dst("test --seeds 1 --json").expect(Exit::Passed).expect_json(json!({ "runs": 1 }));
 
     // Cargo leaves the examples out if it has a target or a filter, except for a filter after `--`.
     project.write("examples/broken.rs", "no program");
-    for (arguments, exit) in [("starts", Exit::Passed), ("--tests", Exit::Passed), ("-- starts", Exit::BadInput)] {
+    for (arguments, exit) in
+        [("starts", Exit::Passed), ("--tests -m Cargo.toml", Exit::Passed), ("-- starts", Exit::BadInput)]
+    {
         project.dst(&format!("test --seeds 1 {arguments}")).expect(exit);
     }
 }

@@ -1,6 +1,6 @@
 //! Rewrites the flags that are spelled as for `go test`, and refuses by name those that `dst test` lacks.
 //!
-//! The lists cover `go help test`, `go help testflag` and `go help build` up to Go 1.26.
+//! The lists cover `go help test`, `go help testflag` and `go help build` up to Go 1.27.
 
 use std::ffi::OsString;
 
@@ -129,8 +129,13 @@ mod tests {
 
     #[test]
     fn the_flags_of_cargo_and_the_words_of_a_command_stay() {
-        for line in ["-p kv -p=kv -pkv -rpkv -r -Fa -F=a", "--bench a --json --unknown", "-h", "-- ./test -x -count 1"]
-        {
+        for line in [
+            "-p kv -p=kv -pkv -rpkv -r -Fa -F=a",
+            "-m a/Cargo.toml -m=a --debug",
+            "--bench a --json --unknown",
+            "-h",
+            "-- ./test -x -count 1",
+        ] {
             assert_eq!(respelled(line).as_deref(), Some(line));
         }
     }
