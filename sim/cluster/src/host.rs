@@ -19,7 +19,7 @@ const EXIT_BAD_INPUT: i32 = 2;
 const EXIT_INCONCLUSIVE: i32 = 4;
 
 /// The command that installs `dst` from a clone of Seedbed.
-const INSTALL: &str = "cargo install --locked --debug --path tools/cli";
+const INSTALL: &str = "cargo install --locked --profile dev --path tools/cli";
 
 /// The variables that stand for flags of `dst test`, since `cargo test` passes no flags on.
 const VARIABLES: [(&str, &str); 3] =

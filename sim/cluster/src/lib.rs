@@ -10,7 +10,7 @@
 //! must be in `PATH`, or be named by the variable `DST`. In a copy of Seedbed's source at `SEEDBED`:
 //!
 //! ```text
-//! cargo install --locked --debug --path SEEDBED/tools/cli
+//! cargo install --locked --profile dev --path SEEDBED/tools/cli
 //! cargo add --dev seedbed-test --path SEEDBED/sim/cluster
 //! ```
 //!
