@@ -1,5 +1,6 @@
 # A reusable workflow that runs a sweep on several machines. It builds dst once, runs a matrix of shards, and merges
-# their results. See "Sweeping on GitHub Actions" in the Seedbed book. `dst new` copies this file into other projects.
+# their results. See "Sweeping on GitHub Actions" in the Seedbed book. `dst new` copies this file into other projects,
+# and `dst new workflows` updates the copy, so prefer setting an input to editing it.
 name: sweep
 
 on:
@@ -47,6 +48,12 @@ on:
           dst is built from the crate in `directory`, with `cargo dst-release`
         type: string
         default: ""
+      rust:
+        description: >-
+          The Rust toolchain that builds dst, in quotes, because YAML reads 1.100 as 1.1. Without `install`, a
+          rust-toolchain.toml of the crate takes precedence. It builds neither the programs under test nor the tests
+        type: string
+        default: "1.99.1"
       setup:
         description: A shell command that builds the programs under test; it runs on each machine
         type: string
@@ -68,6 +75,7 @@ env:
   SEEDBED_JOB_PROGRAM_BUNDLES: ${{ inputs.program-bundles }}
   SEEDBED_JOB_LABEL: ${{ inputs.label }}
   SEEDBED_JOB_INSTALL: ${{ inputs.install }}
+  SEEDBED_JOB_RUST: ${{ inputs.rust }}
 
 jobs:
   build:
@@ -109,13 +117,21 @@ jobs:
             exit 2
           fi
           echo "list=[$(seq --separator , "$SEEDBED_JOB_SHARDS")]" >> "$GITHUB_OUTPUT"
+      # A crate's rust-toolchain.toml overrides the default. The other jobs build the programs and the tests, on
+      # machines that keep their own default.
+      - name: Install Rust
+        run: |
+          # In the project, rustup would also look for the toolchain that it pins, which this job may not need.
+          cd "$RUNNER_TEMP"
+          rustup toolchain install "$SEEDBED_JOB_RUST" --profile minimal --no-self-update
+          rustup default "$SEEDBED_JOB_RUST"
       - name: Name the build cache
         id: cache
         env:
           SEEDBED_JOB_DIRECTORY: ${{ inputs.directory }}
         run: |
           # Another compiler cannot use the old files, so it starts with an empty cache.
-          compiler=$(rustc ${SEEDBED_JOB_INSTALL:++stable} -vV)
+          compiler=$(rustc ${SEEDBED_JOB_INSTALL:+"+$SEEDBED_JOB_RUST"} -vV)
           hash=$(echo "$compiler $SEEDBED_JOB_DIRECTORY $SEEDBED_JOB_INSTALL" | sha1sum | cut -c -16)
           echo "prefix=seedbed-build-$hash" >> "$GITHUB_OUTPUT"
       - uses: actions/cache/restore@v6
@@ -135,7 +151,7 @@ jobs:
             set -o noglob
             # shellcheck disable=SC2086
             RUSTFLAGS='--cfg madsim' \
-              cargo +stable install --locked --root "$RUNNER_TEMP/build" $SEEDBED_JOB_INSTALL seedbed-cli
+              cargo "+$SEEDBED_JOB_RUST" install --locked --root "$RUNNER_TEMP/build" $SEEDBED_JOB_INSTALL seedbed-cli
             cp "$RUNNER_TEMP/build/bin/dst" "$RUNNER_TEMP/dst"
             versions=("$RUNNER_TEMP/build/.crates.toml")
           elif cargo fetch --locked; then

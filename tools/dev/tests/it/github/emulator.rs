@@ -18,7 +18,7 @@ use super::git;
 use super::workflow::{Context, Job, Step, Workflow};
 
 /// Stands in for a build of ten minutes, and says whether it would have been one. It has no directory outside of the
-/// repository, and "builds" `$PROGRAM`. It installs only with the runner's own Rust, whichever the project pins.
+/// repository, and "builds" `$PROGRAM`. It notes the toolchain of the build in the file `toolchain`.
 /// A file `build.sh` stands for the crate's build script.
 const CARGO: &str = r#"#!/bin/sh -e
 build() { [ -e "$1" ] || { echo "compiling Seedbed" && mkdir -p "${1%/*}" && echo "$2" > "$1"; }; }
@@ -29,13 +29,33 @@ case $* in
     [ ! -e build.sh ] || sh build.sh
     grep -q "^$1 = \"run " .cargo/config.toml
     build "$CARGO_TARGET_DIR/dependencies"
+    rustc -vV > "$CARGO_TARGET_DIR/toolchain"
     $CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER "$PROGRAM" "$2" ;;
-  '+stable install --locked --root '*' --git https://'*' seedbed-cli')
+  +*' install --locked --root '*' --git https://'*' seedbed-cli')
+    toolchain=$(rustc "$1" -vV)
     shift
     [ "$RUSTFLAGS" = '--cfg madsim' ]
     build "$4/.crates.toml" "$6"
+    echo "$toolchain" > "$4/toolchain"
     [ -e "$4/bin/dst" ] || install -D "$PROGRAM" "$4/bin/dst" ;;
   *) exit 101 ;;
+esac
+"#;
+
+/// Keeps its state beside itself, so on one machine.
+const RUSTUP: &str = r#"#!/bin/sh -e
+case $* in
+  'toolchain install '*' --profile minimal --no-self-update') touch "${0%/*}/toolchain-$3" ;;
+  'default '*) [ -e "${0%/*}/toolchain-$2" ] && echo "$2" > "${0%/*}/default-toolchain" ;;
+  *) exit 1 ;;
+esac
+"#;
+
+/// Prints the name of the toolchain, which it chooses in rustup's order: the argument, the project's file, the default.
+const RUSTC: &str = r#"#!/bin/sh
+case $1 in
+  +*) [ -e "${0%/*}/toolchain-${1#+}" ] && echo "${1#+}" ;;
+  *) cat rust-toolchain 2>/dev/null || cat "${0%/*}/default-toolchain" 2>/dev/null || echo stable ;;
 esac
 "#;
 
@@ -49,9 +69,10 @@ esac
 "#;
 
 /// The commands of a machine that are not those of the host.
-const COMMANDS: [(&str, &str); 4] = [
+const COMMANDS: [(&str, &str); 5] = [
     ("cargo", CARGO),
-    ("rustc", "#!/bin/sh\n[ \"$1\" = +stable ] || cat rust-toolchain 2>/dev/null || true\necho rustc\n"),
+    ("rustc", RUSTC),
+    ("rustup", RUSTUP),
     ("apt-get", APT_GET),
     ("sudo", "#!/bin/sh\nexec env \"$@\"\n"),
 ];

@@ -13,9 +13,10 @@ use std::path::Path;
 use std::process::Command;
 
 use e2e::{Exit, Project, assert_has, example, run};
+use serde_json::Value;
 
 use self::emulator::{Fault, GitHub};
-use crate::{DST_PROGRAMS, root};
+use crate::{DST_PROGRAMS, in_repository, root};
 
 const NIGHTLY: &str = ".github/workflows/nightly.yml";
 const PULL_REQUEST: &str = ".github/workflows/pull-request.yml";
@@ -67,6 +68,12 @@ fn new_crate_from_git() -> GitHub {
     github
 }
 
+/// The version of Rust that builds `dst` unless a caller names another.
+fn default_rust() -> String {
+    let workflow: Value = serde_norway::from_str(&in_repository().read(".github/workflows/sweep.yml")).unwrap();
+    workflow["on"]["workflow_call"]["inputs"]["rust"]["default"].as_str().unwrap().to_owned()
+}
+
 impl GitHub {
     fn commit(&self, file: &str, text: &str) {
         let repository = self.repository.path();
@@ -89,6 +96,12 @@ impl GitHub {
     fn remembered(&self) -> usize {
         let latest = self.storage.caches.iter().rfind(|(key, ..)| key.contains("-records-"));
         latest.map_or(0, |(_, _, files)| files.len())
+    }
+
+    /// The toolchain of the latest build in the cache.
+    fn toolchain(&self) -> &str {
+        let (_, _, files) = self.storage.caches.iter().rfind(|(key, ..)| key.starts_with("seedbed-build-")).unwrap();
+        str::from_utf8(&files[Path::new("toolchain")]).unwrap().trim_end()
     }
 
     /// Whether the latest attempt has compiled Seedbed, and whether it has saved a build in the cache.
@@ -185,6 +198,42 @@ fn the_build_is_cached_and_saved_again_when_the_dependencies_change() {
     github.commit("Cargo.lock", "# One dependency is newer.\n");
     github.run(PULL_REQUEST, &[], &[]);
     assert_eq!(github.built_and_saved(), (false, true));
+}
+
+#[test]
+fn the_rust_that_builds_dst_is_a_tested_version() {
+    let page = in_repository().read("tools/book/installation.md");
+    let section = page.split("\n## ").find(|section| section.starts_with("Rust versions\n")).unwrap();
+    let versions = Vec::from_iter(section.lines().filter_map(|row| row.strip_prefix("| ")?.split(" |").next()));
+    assert!(versions.contains(&default_rust().as_str()), "{versions:?}");
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn a_crate_is_built_with_the_named_rust_unless_it_pins_its_own() {
+    let mut github = new_crate_from_git();
+    github.edit(PULL_REQUEST, "--seeds 200", "--seeds 1");
+    github.run(PULL_REQUEST, &[], &[]);
+    assert_eq!(github.toolchain(), default_rust());
+
+    github.edit(PULL_REQUEST, "shards: 1", "shards: 1\n      rust: beta");
+    github.run(PULL_REQUEST, &[], &[]);
+    assert_eq!(github.toolchain(), "beta");
+
+    github.commit("rust-toolchain", "1.94");
+    github.run(PULL_REQUEST, &[], &[]);
+    assert_eq!(github.toolchain(), "1.94");
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn a_crate_without_workflows_gets_ones_that_pass() {
+    let mut github = new_crate_from_git();
+    git(github.repository.path(), &["rm", "-r", ".github"]);
+    Project::at(github.repository.path(), example("installed")).dst("new workflows").expect(Exit::Passed);
+    github.edit(NIGHTLY, "shards: 4", "shards: 1");
+    github.edit(NIGHTLY, "--for 10m", "--seeds 1");
+    github.run(NIGHTLY, &[], &[]);
 }
 
 #[test]

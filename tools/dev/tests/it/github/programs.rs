@@ -4,7 +4,7 @@ use e2e::{Exit, Project, assert_has};
 use serde_json::{Value, json};
 
 use super::emulator::{Fault, GitHub};
-use super::{NO_VARIABLE_OF_OURS, actions};
+use super::{NO_VARIABLE_OF_OURS, actions, default_rust};
 use crate::DST_PROGRAMS;
 
 const NIGHTLY: &str = ".github/workflows/seedbed-nightly.yml";
@@ -149,7 +149,20 @@ fn the_toolchain_of_the_project_does_not_build_dst() {
         github.commit("rust-toolchain", version);
         github.run(PULL_REQUEST, &[], &[]);
         assert_eq!(github.built_and_saved(), (is_built, is_built));
+        assert_eq!(github.toolchain(), default_rust());
     }
+}
+
+#[test]
+#[ignore = "emulates GitHub Actions: .ci/run github"]
+fn the_named_rust_builds_dst_but_not_the_project() {
+    const PULL_REQUEST: &str = ".github/workflows/seedbed-tests-pull-request.yml";
+    let mut github = with_workflows("go.mod", "module example.com/bank\n");
+    github.edit(PULL_REQUEST, "--seeds 20 ./...", "--seeds 1 -- /bin/true\n      rust: beta");
+    let setup = "setup: test $(rustc -vV) = stable";
+    github.edit(PULL_REQUEST, "#setup: sudo apt-get install --yes protobuf-compiler", setup);
+    github.run(PULL_REQUEST, &[], &[]);
+    assert_eq!(github.toolchain(), "beta");
 }
 
 #[test]
