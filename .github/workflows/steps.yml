@@ -90,6 +90,7 @@ jobs:
           - package
           - installations
           - msrv
+          - newest_rust
           - archive
           - installed
           - crates
