@@ -14,6 +14,6 @@ jobs:
     uses: ./.github/workflows/sweep.yml
     with:
       shards: 4
-      # The sweep fails unless it finds the canary, a planted bug. When you replace the example, use one of your own.
+      # With `--canary NAME`, the sweep fails unless it finds that planted bug, which must be one that your system has.
       sweep: --for 10m --canary first_store.no-write-back
       timeout-minutes: 20

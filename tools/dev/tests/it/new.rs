@@ -1,6 +1,7 @@
 //! Tests of `dst new`, which writes scenarios, copies of presets, workflows and new crates. [`crate::one_build`] builds
 //! such a crate.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -185,7 +186,7 @@ fn a_new_scenario_replaces_nothing_and_needs_a_valid_name() {
 }
 
 #[test]
-fn new_workflows_need_programs_and_a_source_of_dst_and_replace_nothing() {
+fn new_workflows_need_programs_and_a_source_of_dst() {
     let project = Project::new(DST_PROGRAMS);
     let new = "new workflows --git https://example.com/seedbed.git";
     project.dst(new).expect(Exit::BadInput).says("there is no directory `scenarios`");
@@ -202,13 +203,82 @@ fn new_workflows_need_programs_and_a_source_of_dst_and_replace_nothing() {
     // The workflows for tests can be added, and share the reusable one.
     project.dst(&format!("{new} --tests")).expect(Exit::BadInput).says("expected a Cargo.toml or a go.mod");
     project.write("Cargo.toml", "");
-    assert_eq!(project.dst(&format!("{new} --tests")).expect(Exit::Passed).text().matches("wrote ").count(), 2);
+    project.dst(&format!("{new} --tests")).expect(Exit::Passed);
+    assert_eq!(workflows(&project).len(), 5);
+}
 
-    // If one of the two files exists, neither is written.
-    let pull_request = project.path(".github/workflows/seedbed-pull-request.yml");
-    fs::remove_file(&pull_request).unwrap();
-    project.dst(new).expect(Exit::BadInput).says("seedbed-nightly.yml` already exists");
-    assert!(!pull_request.exists(), "nothing half-written");
+/// The text of each file among the workflows of a project, by its name.
+fn workflows(project: &Project) -> BTreeMap<String, String> {
+    let entries = fs::read_dir(project.path(".github/workflows")).unwrap().map(Result::unwrap);
+    entries.map(|entry| (entry.file_name().into_string().unwrap(), project.read(entry.path()))).collect()
+}
+
+#[test]
+fn a_native_crate_gets_the_workflows_of_a_new_one_but_no_canary() {
+    let parent = Project::new(DST_PROGRAMS);
+    parent.dst("new system mine").expect(Exit::Passed);
+    let project = Project::at(parent.path("mine"), example("installed"));
+    let mut expected = workflows(&project);
+    let nightly = expected["nightly.yml"].replace(" --canary mine.no-write-back", "");
+    assert_ne!(expected.insert("nightly.yml".to_owned(), nightly.clone()), Some(nightly));
+
+    // The generated crate, a workspace with the alias, and a crate to which the dependency was added by hand.
+    for change in [
+        "true",
+        "echo '[workspace]' >Cargo.toml",
+        "rm -r .cargo; printf 'package.name = \"other\"\\ndependencies.seedbed = \"0.1\"' >Cargo.toml",
+    ] {
+        project.shell(change);
+        for dst in ["installed", "first_store"] {
+            project.shell("rm -r .github");
+            Project::at(project.directory(), example(dst)).dst("new workflows").expect(Exit::Passed);
+            assert_eq!(workflows(&project), expected, "{dst}: {change}");
+        }
+    }
+
+    // An installed `dst` could not run its scenarios, and without scenarios no `dst` has work.
+    project.shell("rm -r .github");
+    project.dst("new workflows --git https://example.com/seedbed.git").expect(Exit::BadInput);
+    project.shell("rm -r scenarios");
+    project.dst("new workflows").expect(Exit::BadInput);
+    assert!(!project.path(".github").exists());
+}
+
+#[test]
+fn new_workflows_update_the_reusable_one_and_lose_no_edit() {
+    let parent = Project::new(DST_PROGRAMS);
+    parent.dst("new system native").expect(Exit::Passed);
+    parent.write("go.mod", "");
+    parent.dst("new workflows --git https://example.com/seedbed.git").expect(Exit::Passed);
+
+    for (directory, reusable) in [("native", "sweep.yml"), (".", "seedbed-sweep.yml")] {
+        let project = Project::at(parent.path(directory), DST_PROGRAMS);
+        project.shell("cd .github/workflows; rm *pull-request.yml; mv *nightly.yml own.yaml; echo '# own' >>own.yaml");
+        let mut expected = workflows(&project);
+        for backup in [".old", ".old.old"] {
+            let edited = format!("{}# {backup}\n", expected[reusable]);
+            project.write(format!(".github/workflows/{reusable}"), &edited);
+            expected.insert(format!("{reusable}{backup}"), edited);
+            // The second time there is nothing to do.
+            for _ in 0..2 {
+                project.dst("new workflows").expect(Exit::Passed);
+                assert_eq!(workflows(&project), expected);
+            }
+        }
+    }
+}
+
+#[test]
+fn new_workflows_write_nothing_if_another_workflow_has_one_of_their_names() {
+    let parent = Project::new(DST_PROGRAMS);
+    parent.dst("new system mine").expect(Exit::Passed);
+    let project = Project::at(parent.path("mine"), DST_PROGRAMS);
+    for name in workflows(&project).into_keys() {
+        project.shell("rm -r .github");
+        project.write(format!(".github/workflows/{name}"), "on: push\n");
+        project.dst("new workflows").expect(Exit::BadInput);
+        assert_eq!(workflows(&project), BTreeMap::from([(name, "on: push\n".to_owned())]));
+    }
 }
 
 /// `cargo test` builds the template of `dst new system` as an example of this crate.

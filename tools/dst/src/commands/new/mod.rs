@@ -52,7 +52,7 @@ pub(crate) enum NewWhat {
     /// Create a Rust crate with a small native system, scenarios, a planted bug and GitHub workflows
     #[command(after_help = EXAMPLES)]
     System(NewSystemArgs),
-    /// Create GitHub Actions workflows that run program scenarios or tests on pull requests and every night
+    /// Create or update GitHub Actions workflows that run scenarios or tests on pull requests and every night
     #[command(after_help = EXAMPLES)]
     Workflows(workflows::NewWorkflowsArgs),
 }
@@ -282,7 +282,7 @@ fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
     let workspace = Workspace::of(&place);
     let shown = place.display().to_string();
     let mut contents = Vec::new();
-    for (file, text) in system::crate_files(name, &harness, workspace) {
+    for (file, text) in system::crate_files(name, &harness, workspace).chain(workflows::of_new_crate(name)) {
         contents.push((PathBuf::from(file), text.into_bytes()));
     }
     if let Some(lock) = harness.lock_file() {

@@ -146,17 +146,14 @@ pub(super) fn check_git_url(url: &str) -> Result<()> {
     Err(BadInput::error(format!("expected the URL of a git repository, found {url:?}"), help))
 }
 
-/// The templates, each with its path in the new directory.
-const FILES: [(&str, &str); 16] = [
+/// The templates other than the workflows, each with its path in the new directory.
+const FILES: [(&str, &str); 13] = [
     ("Cargo.toml", include_str!("../../../template/Cargo.toml.in")),
     (".cargo/config.toml", include_str!("../../../template/config.toml.in")),
     ("clippy.toml", include_str!("../../../template/clippy.toml.in")),
     (".taplo.toml", include_str!("../../../template/taplo.toml.in")),
     (".tombi.toml", include_str!("../../../template/tombi.toml.in")),
     (".gitignore", "target/\n/results/\n/report.html\n/run.html\n/first_store.data/\n"),
-    (".github/workflows/nightly.yml", include_str!("../../../template/nightly.yml")),
-    (".github/workflows/pull-request.yml", include_str!("../../../template/pull-request.yml")),
-    (".github/workflows/sweep.yml", include_str!("../../../template/sweep.yml")),
     ("README.md", include_str!("../../../template/README.md")),
     ("src/main.rs", include_str!("../../../template/src/main.rs")),
     ("src/server.rs", include_str!("../../../template/src/server.rs")),
@@ -247,7 +244,7 @@ const TAKEN: [&str; 59] = [
     "tracing",
 ];
 
-/// The path and the text of each file of a new system with this name.
+/// The path and the text of each file of a new system with this name, except its workflows.
 pub(super) fn crate_files(
     name: &str,
     harness: &Harness,
