@@ -22,26 +22,12 @@ struct Format {
     /// The size of `inlinedCall`, and the offset of its name. The field `parentPc` follows the name.
     inlined_size: usize,
     inlined_name: usize,
-    /// The offset of `gofunc` in `moduledata`.
-    module_gofunc: u64,
 }
 
 /// The formats of Go 1.18 and of Go 1.20.
 const FORMATS: [Format; 2] = [
-    Format {
-        header: [0xF0, 0xFF, 0xFF, 0xFF, 0, 0, 1, 8],
-        function_size: 40,
-        inlined_size: 20,
-        inlined_name: 12,
-        module_gofunc: 8 * 38,
-    },
-    Format {
-        header: [0xF1, 0xFF, 0xFF, 0xFF, 0, 0, 1, 8],
-        function_size: 44,
-        inlined_size: 16,
-        inlined_name: 4,
-        module_gofunc: 8 * 40,
-    },
+    Format { header: [0xF0, 0xFF, 0xFF, 0xFF, 0, 0, 1, 8], function_size: 40, inlined_size: 20, inlined_name: 12 },
+    Format { header: [0xF1, 0xFF, 0xFF, 0xFF, 0, 0, 1, 8], function_size: 44, inlined_size: 16, inlined_name: 4 },
 ];
 
 /// The sections that may have the table. That depends on the release, the linker and the build mode.
@@ -59,8 +45,14 @@ const FILES: usize = 6;
 const VALUES: usize = 7;
 const FUNCTIONS: usize = 8;
 
-/// The offset of the field `text` of `moduledata`.
-const MODULE_TEXT: u64 = 8 * 22;
+/// The offset in words of the field `text` of `moduledata`.
+const MODULE_TEXT: usize = 22;
+
+/// The words of `moduledata` that are read. They reach well beyond `gofunc`, which is word 43 in Go 1.27.
+const MODULE_WORDS: usize = 64;
+
+/// The number of functions whose inlined calls must be plausible before a pointer is taken for `gofunc`.
+const SAMPLES: usize = 32;
 
 // The offsets of `nameOff`, `pcsp`, `pcfile`, `pcln`, `npcdata` and `cuOffset` in `_func`, in units of four bytes.
 const NAME: usize = 1;
@@ -89,12 +81,11 @@ type Sections<'a> = SectionTable<'a, FileHeader64<Le>>;
 /// The table of one executable. All addresses are link-time addresses.
 pub(crate) struct FunctionTable<'a> {
     file: &'a MappedFile,
-    sections: Sections<'a>,
     format: &'static Format,
     /// The table from its header on.
     bytes: &'a [u8],
-    /// The address of `moduledata`.
-    module: u64,
+    /// The first words of `moduledata`.
+    module: Vec<u64>,
     /// The address from which the offsets of the functions count.
     text: u64,
     /// The number of functions.
@@ -124,6 +115,14 @@ pub(crate) struct Line<'a> {
     pub number: u32,
 }
 
+/// The fields of an `inlinedCall` that are needed.
+struct InlinedCall {
+    /// The offset of the name of the function that was inlined.
+    name: usize,
+    /// An address that has the line of the call.
+    parent: u64,
+}
+
 /// Reads the element with this index from an array of little-endian numbers of `N` bytes.
 fn number<const N: usize>(bytes: &[u8], index: usize) -> Option<usize> {
     let bytes = bytes.get(index.checked_mul(N)?..)?.first_chunk::<N>()?;
@@ -138,13 +137,16 @@ fn relocated<'a>(file: &'a MappedFile, sections: &Sections<'a>) -> impl Iterator
     relative.map(|relocation| (relocation.r_offset(Le), relocation.r_addend(Le) as u64))
 }
 
-/// The pointer at an address, as it would be if the file were loaded at 0.
-fn pointer_at(file: &MappedFile, sections: &Sections<'_>, address: u64) -> Option<u64> {
-    if let Some((_, value)) = relocated(file, sections).find(|(at, _)| *at == address) {
-        return Some(value);
+/// The first words of the `moduledata` at an address, as they would be if the file were loaded at 0.
+fn read_module(file: &MappedFile, sections: &Sections<'_>, address: u64) -> Option<Vec<u64>> {
+    let (stored, _) = file.elf().ok()?.bytes_at(file, address)?.as_chunks();
+    let mut words = Vec::from_iter(stored.iter().take(MODULE_WORDS).copied().map(u64::from_le_bytes));
+    for (at, value) in relocated(file, sections) {
+        if let Some(word) = at.checked_sub(address).and_then(|offset| words.get_mut(offset as usize / 8)) {
+            *word = value;
+        }
     }
-    let bytes = file.elf().ok()?.bytes_at(file, address)?;
-    Some(number::<8>(bytes, 0)? as u64)
+    Some(words)
 }
 
 /// The address of `moduledata`, which begins with a pointer to the header of the table.
@@ -184,13 +186,12 @@ impl<'a> FunctionTable<'a> {
             let address = section.sh_addr(Le).checked_add(offset as u64)?;
             Some((address, &bytes[offset..], format))
         })?;
-        let module = find_module(file, &sections, address)?;
-        let text = pointer_at(file, &sections, module.checked_add(MODULE_TEXT)?)?;
+        let module = read_module(file, &sections, find_module(file, &sections, address)?)?;
+        let text = *module.get(MODULE_TEXT)?;
         let count = number::<8>(bytes, FUNCTION_COUNT)?;
         let functions = bytes.get(number::<8>(bytes, FUNCTIONS)?..)?;
         Some(FunctionTable {
             file,
-            sections,
             format,
             bytes,
             module,
@@ -353,20 +354,54 @@ impl<'a> FunctionTable<'a> {
 
     /// If an instruction belongs to an inlined function: its name, and an address that has the line of its call.
     fn inlined_call(&self, function: &GoFunction<'_>, address: u64, value: Lookup<'_>) -> Option<(&'a [u8], u64)> {
-        let Format { function_size, inlined_size, inlined_name, module_gofunc, .. } = *self.format;
-        let tables = number::<4>(function.description, TABLE_COUNT)?;
         let index = value(self.optional_table(function, INLINED_INDEX)?, address)?;
+        let data = (*self.function_data.get_or_init(|| self.find_function_data()))?;
+        let call = self.read_call(data, function, index)?;
+        Some((self.string(NAMES, call.name)?, call.parent))
+    }
+
+    /// The call with this index in a function's tree of inlined calls, which lies in `data`.
+    fn read_call(&self, data: &[u8], function: &GoFunction<'_>, index: usize) -> Option<InlinedCall> {
+        let Format { function_size, inlined_size, inlined_name, .. } = *self.format;
+        let tables = number::<4>(function.description, TABLE_COUNT)?;
         // The offsets of `funcdata` follow those of the `pcdata` tables.
         let tree = number::<4>(function.description, function_size / 4 + tables + INLINED_TREE)?;
-        let data = (*self.function_data.get_or_init(|| {
-            let start = pointer_at(self.file, &self.sections, self.module.checked_add(module_gofunc)?)?;
-            self.file.elf().ok()?.bytes_at(self.file, start)
-        }))?;
 
         // These bytes begin with the name of an `inlinedCall`, and continue with its `parentPc`.
         let call = data.get(tree + index.checked_mul(inlined_size)? + inlined_name..)?;
+        let name = number::<4>(call, 0)?;
         let parent = function.addresses.start.checked_add(number::<4>(call, 1)? as u64)?;
-        let name = self.string(NAMES, number::<4>(call, 0)?)?;
-        function.addresses.contains(&parent).then_some((name, parent))
+        function.addresses.contains(&parent).then_some(InlinedCall { name, parent })
+    }
+
+    /// The bytes at the field `gofunc` of `moduledata`.
+    ///
+    /// Go moves that field without changing the magic number of the table. So it is recognised by what it points to: it
+    /// is the word with which the first functions that have inlined calls get plausible ones.
+    fn find_function_data(&self) -> Option<&'a [u8]> {
+        let with_call = |function: GoFunction<'a>| {
+            let field = self.optional_table(&function, INLINED_INDEX)?;
+            let index = self.table(&function, field).find_map(|(_, index)| usize::try_from(index).ok())?;
+            Some((function, index))
+        };
+        let samples = Vec::from_iter(self.functions().filter_map(with_call).take(SAMPLES));
+
+        let has_their_calls = |data: &&[u8]| {
+            let names = samples.iter().map(|(function, index)| self.plausible_name(data, function, *index));
+            // Zeros would pass for calls of the first function from the first instruction.
+            names.collect::<Option<Vec<usize>>>().is_some_and(|names| names.iter().any(|name| *name != 0))
+        };
+        let elf = self.file.elf().ok()?;
+        let words = self.module.iter().skip(MODULE_TEXT);
+        words.filter_map(|word| elf.bytes_at(self.file, *word)).find(has_their_calls)
+    }
+
+    /// The offset of the name of an inlined call, if the call agrees with the other tables when it is read from `data`.
+    fn plausible_name(&self, data: &[u8], function: &GoFunction<'_>, index: usize) -> Option<usize> {
+        let InlinedCall { name, parent } = self.read_call(data, function, index)?;
+        let begins_name = name == 0 || self.part(NAMES, name - 1)?.first() == Some(&0);
+        // In a tree, each call follows the one that contains it.
+        let outer = self.value(function, self.optional_table(function, INLINED_INDEX)?, parent);
+        (begins_name && outer.is_none_or(|outer| outer < index)).then_some(name)
     }
 }

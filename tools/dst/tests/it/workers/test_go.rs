@@ -159,6 +159,26 @@ fn a_blocked_test_is_a_deadlock_unless_it_ends() {
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
+fn a_deadlock_in_an_inlined_call_has_the_line_of_that_call() {
+    let module = module();
+
+    // The compiler inlines `Lock`, so only the tree of inlined calls leads from its code to line 6.
+    let test = "package busy
+        import (\"sync\"; \"testing\")
+        //go:noinline
+        func lockTwice(m *sync.Mutex) {
+            m.Lock()
+            m.Lock()
+        }
+        func TestLocksTwice(*testing.T) { lockTwice(new(sync.Mutex)) }";
+    module.write("busy/busy_test.go", test);
+
+    let summary = module.dst("test ./busy -count 1 --json").expect(Exit::BugFound).summary();
+    assert_has(summary["failures"][0]["explanation"].as_str().unwrap(), &["busy_test.go:6 "]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
 fn the_commands_that_a_test_starts_are_rebuilt() {
     let module = module();
 
