@@ -27,8 +27,8 @@ const MAX_SECTIONS: usize = 5;
 
 /// The beginning of a message of Go's `testing` package, which `t.Log` and `t.Error` print alike.
 static GO_MESSAGE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^ +(\S+\.go:\d+): "));
-/// The source line of a frame in the stack of a goroutine.
-static GO_FRAME: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\t\S*/([^/ ]+\.go:\d+)"));
+/// The source line of a frame in the stack of a goroutine. Go indents it with a tab, which arrives here as a space.
+static GO_FRAME: LazyLock<Regex> = LazyLock::new(|| pattern(r"^ \S*/([^/ ]+\.go:\d+)"));
 static RUST_PANIC: LazyLock<Regex> = LazyLock::new(|| pattern(r" panicked at (\S+:\d+):\d+:$"));
 static PYTHON_FRAME: LazyLock<Regex> = LazyLock::new(|| pattern(r#"^  File "(?:.*/)?(.+", line \d+)"#));
 /// The lines with which pytest and unittest name a test that has failed, without the parameters of that test.
@@ -282,8 +282,10 @@ mod tests {
     #[test]
     fn a_panic_or_an_exception_has_the_place_of_its_cause() {
         // The frame in the runtime is skipped.
-        let go = "panic: no|goroutine 7 [running]:|panic()|\t/go/src/runtime/panic.go:8 +0x2|f()|\t/a/f.go:9 +0x1";
+        let go = "panic: no|goroutine 7 [running]:|panic()| /go/src/runtime/panic.go:8 +0x2|f()| /a/f.go:9 +0x1";
         assert_eq!(read(Runner::Go, go).as_one_bug().place.unwrap(), "f.go:9");
+        let with_labels = go.replace("[running]", "[running] {job: sync, peer: \"a b\"}");
+        assert_eq!(read(Runner::Go, &with_labels).as_one_bug().place.unwrap(), "f.go:9");
 
         // The first of two panics counts.
         let rust = "thread 'a' (7) panicked at src/a.rs:3:9:|no|thread 'b' (6) panicked at src/a.rs:8:1:";

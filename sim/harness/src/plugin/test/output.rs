@@ -22,10 +22,9 @@ pub struct OutputParts {
 impl OutputParts {
     /// Returns the part to which the next line belongs.
     pub fn of(&mut self, line: &str) -> OutputPart {
-        let begins_stack = line.starts_with("goroutine ") && line.ends_with("]:");
         // If Go's `testing` package goes on after the stacks, the test has only logged them.
         let ends_stacks = line.starts_with("=== ") || line.starts_with("--- ");
-        self.is_in_stacks = begins_stack || (self.is_in_stacks && !ends_stacks);
+        self.is_in_stacks = begins_stack(line) || (self.is_in_stacks && !ends_stacks);
         self.is_in_list = line == "failures:" || (self.is_in_list && line.starts_with("    "));
 
         if self.is_in_list || is_of_libtest(line) || is_of_go(line) {
@@ -42,6 +41,13 @@ impl OutputParts {
 pub fn labelled(at_ns: u64, source: &str, line: &str) -> String {
     let micros = at_ns / 1_000;
     format!("[{}.{:06}s {source}] {line}", micros / 1_000_000, micros % 1_000_000)
+}
+
+/// Whether a line is the heading of a goroutine's stack, such as `goroutine 7 [running]:`. Since Go 1.27, the
+/// goroutine's profiler labels follow its state, as in `goroutine 7 [running] {job: sync}:`.
+fn begins_stack(line: &str) -> bool {
+    let has_labels = || line.ends_with("}:") && line.contains("] {");
+    line.starts_with("goroutine ") && (line.ends_with("]:") || has_labels())
 }
 
 fn is_of_libtest(line: &str) -> bool {

@@ -106,6 +106,31 @@ fn failing_subtests_and_a_deadlock_after_a_stall_are_bugs_of_their_own() {
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
+fn panics_at_two_lines_are_two_bugs() {
+    let module = module();
+
+    // Since Go 1.27, the labels change the heading of the stack. The setting is the default only in newer modules.
+    let test = r#"package busy
+        import ("context"; "crypto/rand"; "os"; "runtime/pprof"; "testing")
+        func TestPanics(*testing.T) {
+            os.Setenv("GODEBUG", "tracebacklabels=1")
+            pprof.SetGoroutineLabels(pprof.WithLabels(context.TODO(), pprof.Labels("job", "toss")))
+            coin := []byte{0}
+            rand.Read(coin)
+            if coin[0] < 128 { panic("heads") }
+            panic("tails")
+        }"#;
+    module.write("busy/busy_test.go", test);
+
+    let summary = module.dst("test ./busy -count 20 --json").expect(Exit::BugFound).summary();
+    let failures = summary["failures"].as_array().unwrap();
+    let mut identities = Vec::from_iter(failures.iter().map(|failure| failure["identity"].as_str().unwrap()));
+    identities.sort_unstable();
+    assert_eq!(identities, ["test:panic:busy_test.go:8", "test:panic:busy_test.go:9"]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
 fn the_race_detector_fails_only_the_test_with_a_data_race() {
     let module = module();
     let test = "package busy
