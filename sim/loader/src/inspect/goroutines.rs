@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::arch::registers::{R14, RAX, RIP};
 use crate::elf::Frame;
-use crate::elf::go::FunctionTable;
+use crate::elf::go::{FunctionTable, StatusFields};
 use crate::space::AddressSpace;
 use crate::thread::Context;
 
@@ -100,13 +100,11 @@ impl AddressSpace {
     /// Go's garbage collector does the same for the line `[chan receive, 5 minutes]` of a traceback, and the scheduler
     /// clears the field whenever it runs the goroutine. The runtime has no other use for it.
     pub fn mark_waiting_goroutines(&self, now_ns: u64) {
-        /// The offset of `waitsince` from `atomicstatus`, in bytes.
-        const WAITING_SINCE: usize = 24;
-        let Some(offset) = self.status_offset() else { return };
+        let Some(fields) = self.status_fields() else { return };
         for (g, status) in self.living_goroutines() {
             if status.state == "waiting" && status.waiting_since.is_none() {
                 // The field has just been read, so its address is valid.
-                _ = self.memory().write(g + offset + WAITING_SINCE, now_ns);
+                _ = self.memory().write(g + fields.waiting_since, now_ns);
             }
         }
     }
@@ -143,17 +141,16 @@ impl AddressSpace {
         (is_on_its_stack && status.id > 0).then_some(status.id)
     }
 
-    fn status_offset(&self) -> Option<usize> {
-        self.texts.first()?.file.go_sites()?.status_offset
+    fn status_fields(&self) -> Option<StatusFields> {
+        self.texts.first()?.file.go_sites()?.status_fields
     }
 
-    /// Reads the `g` at an address, in which `stackLock`, `goid`, `schedlink` and `waitsince` follow `atomicstatus`.
-    /// `None` if its goroutine has ended; the `g` then stays in the runtime's list until it is used again.
+    /// Reads the `g` at an address. `None` if its goroutine has ended; the `g` then stays in the runtime's list until
+    /// it is used again.
     fn status_at(&self, g: usize) -> Option<GoroutineStatus> {
-        let address = g.checked_add(self.status_offset()?)?;
-        // `atomicstatus` and `stackLock` have 32 bits each, and share the first word.
-        let [status, id, _schedlink, since]: [u64; 4] = self.memory().read(address).ok()?;
-        let state = match status as u32 & !SCANNED {
+        let fields = self.status_fields()?;
+        let status: u32 = self.memory().read(g.checked_add(fields.state)?).ok()?;
+        let state = match status & !SCANNED {
             // `_Gidle`, `_Gdead` and `_Gdeadextra`.
             0 | 6 | 11 => return None,
             // `_Grunnable` and `_Gpreempted`.
@@ -163,6 +160,7 @@ impl AddressSpace {
             3 => "syscall",
             _ => "waiting",
         };
+        let [id, _schedlink, since]: [u64; 3] = self.memory().read(g.checked_add(fields.id)?).ok()?;
         let waiting_since = (state == "waiting" && since != 0).then_some(since);
         Some(GoroutineStatus { id, state, waiting_since })
     }
@@ -170,7 +168,7 @@ impl AddressSpace {
     /// The `go` statement of the `g` at an address. The offset of its field `gopc` differs between releases, but the
     /// next fields are always `ancestors`, which is nil, and `startpc`, which is the beginning of a function.
     fn creator_of(&self, g: usize, table: &FunctionTable<'_>) -> Option<Frame> {
-        let fields: [usize; CREATOR_WITHIN] = self.memory().read(g + self.status_offset()?).ok()?;
+        let fields: [usize; CREATOR_WITHIN] = self.memory().read(g + self.status_fields()?.state).ok()?;
         let function_at = |address| {
             let (_, linked) = self.locate(address)?;
             Some((table.function_at(linked)?, linked))

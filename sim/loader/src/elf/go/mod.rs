@@ -14,4 +14,4 @@ mod sites;
 pub use frames::{GOROOT, is_generated};
 pub(crate) use pclntab::{FunctionTable, Line};
 pub use sites::TestEvent;
-pub(crate) use sites::{BRANCH_LEN, CALL, CHECKSUMMED, SYSCALL, Sites};
+pub(crate) use sites::{BRANCH_LEN, CALL, CHECKSUMMED, SYSCALL, Sites, StatusFields};

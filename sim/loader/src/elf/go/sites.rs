@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic};
+use iced_x86::{Decoder, DecoderOptions, Instruction, MemorySize, Mnemonic, OpKind, Register};
 use rangemap::RangeSet;
 
 use super::FunctionTable;
@@ -90,8 +90,7 @@ pub(crate) struct Sites {
     pub sleep: Option<u64>,
     /// See [`all_goroutines`].
     pub all_goroutines: Option<u64>,
-    /// See [`status_offset`].
-    pub status_offset: Option<usize>,
+    pub status_fields: Option<StatusFields>,
     /// Whether it was built with `-race`.
     pub has_race_detector: bool,
 }
@@ -101,6 +100,17 @@ pub(crate) struct Sites {
 pub(crate) struct Counted {
     pub address: usize,
     pub steps: u32,
+}
+
+/// The offsets in bytes of the fields of `g` that have the status of a goroutine. They differ between releases.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StatusFields {
+    /// `atomicstatus`.
+    pub state: usize,
+    /// `goid`.
+    pub id: usize,
+    /// `waitsince`.
+    pub waiting_since: usize,
 }
 
 impl Sites {
@@ -132,7 +142,7 @@ impl Sites {
             test_events,
             sleep: entry("time.Sleep"),
             all_goroutines: all_goroutines(&table, file),
-            status_offset: status_offset(&table, file),
+            status_fields: status_fields(&table, file),
             has_race_detector: entry(RACE_DETECTOR).is_some(),
         })
     }
@@ -199,13 +209,31 @@ fn moves_before(before: &[u8; 7]) -> Option<&[u8]> {
     }
 }
 
-/// The offset in bytes of `atomicstatus` in `g`, which differs between releases. It is the only word on which
-/// `runtime.casgstatus` does a compare-and-swap.
-fn status_offset(table: &FunctionTable<'_>, file: &MappedFile) -> Option<usize> {
-    /// The field follows the bounds of the stack and the saved registers, which take at least this many bytes.
+/// Finds the fields in the code of the scheduler. `atomicstatus` is the only word on which `runtime.casgstatus` does a
+/// compare-and-swap. `runtime.execute` clears `waitsince` right after it has called that function.
+fn status_fields(table: &FunctionTable<'_>, file: &MappedFile) -> Option<StatusFields> {
+    const SET_STATUS: &str = "runtime.casgstatus";
+    /// The fields follow the bounds of the stack and the saved registers, which take at least this many bytes.
     const SAVED_REGISTERS: usize = 64;
-    let swap = instructions(table, file, "runtime.casgstatus")?.find(|it| it.mnemonic() == Mnemonic::Cmpxchg)?;
-    Some(swap.memory_displacement64() as usize).filter(|offset| *offset > SAVED_REGISTERS)
+    /// `goid` and `schedlink` precede `waitsince`.
+    const ID_TO_WAITING_SINCE: usize = 16;
+
+    let swap = instructions(table, file, SET_STATUS)?.find(|it| it.mnemonic() == Mnemonic::Cmpxchg)?;
+    let state = swap.memory_displacement64() as usize;
+
+    let set_status = table.function_named(SET_STATUS)?.addresses.start;
+    let sets_status = |it: &Instruction| it.mnemonic() == Mnemonic::Call && it.near_branch_target() == set_status;
+    // Depending on the release, the zero is an immediate or comes from a vector register.
+    let stores_word = |it: &Instruction| {
+        let is_store = matches!(it.mnemonic(), Mnemonic::Mov | Mnemonic::Movq) && it.op0_kind() == OpKind::Memory;
+        let is_word = matches!(it.memory_size(), MemorySize::UInt64 | MemorySize::Int64);
+        is_store && is_word && it.memory_base() != Register::RSP
+    };
+    let clear = instructions(table, file, "runtime.execute")?.skip_while(|it| !sets_status(it)).find(stores_word)?;
+    let waiting_since = clear.memory_displacement64() as usize;
+
+    let id = waiting_since.checked_sub(ID_TO_WAITING_SINCE)?;
+    (SAVED_REGISTERS < state && state < id).then_some(StatusFields { state, id, waiting_since })
 }
 
 /// The address of the slice `runtime.allgs`. A stripped file has no symbol for it, but the pointer and the length of
