@@ -251,6 +251,7 @@ mod tests {
             &["store::operator::run"],
             &["main.Last", "main.Last[...]", "main.Last[go.shape.[]struct { a/b.C int }_0]"],
             &["main.Queue.Push", "main.(*Queue).Push", "main.(*Queue[go.shape.string]).Push", "main.Queue[...].Push"],
+            &["main.Queue.Map", "main.(*Queue[go.shape.int]).Map[go.shape.string]", "main.(*Queue[...]).Map[...]"],
             &["example.org/yaml.v3.Marshal", "example.org/yaml%2ev3.Marshal"],
             &["main.part.run.func1.2"],
         ];
