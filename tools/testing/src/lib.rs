@@ -16,12 +16,16 @@ mod ended;
 mod pattern;
 mod project;
 
-use std::path::{Path, PathBuf};
+use std::env;
+use std::path::PathBuf;
 
 pub use seedbed_tools::Exit;
 
 pub use crate::ended::{Ended, run};
 pub use crate::project::Project;
+
+/// The directory for the executables of examples, within Cargo's output directory.
+const EXAMPLES: &str = "examples";
 
 /// The path of an example program of this workspace, which `cargo test` builds unless it is given `--test`.
 ///
@@ -30,20 +34,23 @@ pub use crate::project::Project;
 /// Panics if the example has not been built.
 #[track_caller]
 pub fn example(name: &str) -> PathBuf {
-    let program = profile_directory().join("examples").join(name);
+    let program = output_directory().join(EXAMPLES).join(name);
     assert!(program.exists(), "first: cargo build --example {name}");
     program
 }
 
 /// The directory in which the commands of tests save their failing runs, so that the user's own store is left alone.
 pub fn store() -> PathBuf {
-    profile_directory().with_file_name("tmp").join("store")
+    output_directory().join("store")
 }
 
-/// Cargo puts a test program in `TARGET/PROFILE/deps`.
-fn profile_directory() -> PathBuf {
-    let test = std::env::current_exe().expect("the test program has a path");
-    test.ancestors().nth(2).map(Path::to_owned).expect("Cargo has chosen the path")
+/// The directory in which Cargo leaves the results of this profile, such as `target/debug`. The test program itself is
+/// an intermediate file, which may be anywhere, but Cargo names that directory in the search path for libraries.
+fn output_directory() -> PathBuf {
+    let variable = if cfg!(target_os = "macos") { "DYLD_FALLBACK_LIBRARY_PATH" } else { "LD_LIBRARY_PATH" };
+    let directories = env::var_os(variable).unwrap_or_default();
+    let found = env::split_paths(&directories).find(|directory| directory.join(EXAMPLES).is_dir());
+    found.unwrap_or_else(|| panic!("expected Cargo's output directory in {variable}; run the tests with `cargo test`"))
 }
 
 /// Asserts that a text contains each of the parts. Prefer [`Ended::expect_json`], which survives a change of wording.
