@@ -57,6 +57,7 @@ pub struct MappedFile {
     instructions: Mutex<BTreeMap<String, Vec<u64>>>,
 
     // The cached results of analyses. The methods that fill them describe them.
+    defect: OnceLock<Option<&'static str>>,
     go_sites: OnceLock<Option<Sites>>,
     synchronization_sites: OnceLock<Vec<Site>>,
     counts_atomics: OnceLock<bool>,
@@ -80,6 +81,20 @@ pub(crate) struct Elf<'a> {
 impl Elf<'_> {
     pub(crate) fn has_fixed_addresses(&self) -> bool {
         self.header.e_type(Le) == ET_EXEC
+    }
+
+    /// Why a file with these headers and these bytes cannot be loaded.
+    fn defect(&self, bytes: &[u8]) -> Option<&'static str> {
+        if ![ET_DYN, ET_EXEC].contains(&self.header.e_type(Le)) {
+            return Some("is an object file, expected an executable: link it");
+        }
+        if self.loads().next().is_none() || !self.loads().all(|load| is_valid_segment(load, bytes)) {
+            return Some("is truncated or damaged: build or install it again");
+        }
+        if self.has_fixed_addresses() && self.end() > FIXED.end {
+            return Some("has fixed addresses above 2 GiB: build it as a position-independent executable");
+        }
+        None
     }
 
     /// The link-time address at which its last page ends.
@@ -161,6 +176,7 @@ impl MappedFile {
             names: OnceLock::new(),
             entries: Mutex::default(),
             instructions: Mutex::default(),
+            defect: OnceLock::new(),
             go_sites: OnceLock::new(),
             synchronization_sites: OnceLock::new(),
             counts_atomics: OnceLock::new(),
@@ -354,17 +370,11 @@ impl MappedFile {
             return Err(self.error("is not an ELF executable for x86-64: build it for x86_64-unknown-linux-gnu"));
         };
         let elf = Elf { header, segments: header.program_headers(Le, bytes).unwrap_or_default() };
-
-        if ![ET_DYN, ET_EXEC].contains(&header.e_type(Le)) {
-            return Err(self.error("is an object file, expected an executable: link it"));
+        // Each breakpoint of each process comes here, so the segments are validated only once.
+        match self.defect.get_or_init(|| elf.defect(bytes)) {
+            Some(defect) => Err(self.error(defect)),
+            None => Ok(elf),
         }
-        if elf.loads().next().is_none() || !elf.loads().all(|load| is_valid_segment(load, bytes)) {
-            return Err(self.error("is truncated or damaged: build or install it again"));
-        }
-        if elf.has_fixed_addresses() && elf.end() > FIXED.end {
-            return Err(self.error("has fixed addresses above 2 GiB: build it as a position-independent executable"));
-        }
-        Ok(elf)
     }
 }
 
