@@ -18,6 +18,8 @@ pub mod models;
 mod mutation;
 pub mod ordered;
 #[doc(hidden)]
+pub mod padding;
+#[doc(hidden)]
 #[allow(clippy::exhaustive_enums, clippy::exhaustive_structs, reason = "it is internal")]
 pub mod recording;
 pub mod replies;

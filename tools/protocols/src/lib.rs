@@ -22,6 +22,7 @@
 //! | `call`, `text` | the name, class and status of a call; parts as text |
 //! | `connection` | detects the protocol, and frames calls |
 //! | `http1`, `http2`, `grpc`, `protobuf`, `postgres`, `mysql`, `sql`, `smtp`, `tls` | what is known about each protocol |
+//! | `maelstrom` | the envelope of Maelstrom's messages, which travel as datagrams |
 //! | `words` | the words of a message, which suffice for Redis and for unknown protocols |
 //! | `part`, `status` | the decoded data |
 //! | `codecs` | the interface to third-party decoders |
@@ -32,6 +33,7 @@ mod connection;
 mod grpc;
 mod http1;
 mod http2;
+pub mod maelstrom;
 mod mysql;
 mod part;
 mod postgres;

@@ -9,6 +9,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_128;
 
 /// The files of the host that programs have found, such as executables and libraries.
 ///
@@ -46,6 +47,14 @@ pub struct HostLink {
 impl HostFiles {
     /// The placeholder that a directory has instead of a hash.
     pub const DIRECTORY: &str = "00000000000000000000000000000000";
+
+    /// The hash of a file's contents. Crates that are not optimised call this, and not the library, whose functions are
+    /// inline and would be compiled like their caller.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn hash(contents: &[u8]) -> u128 {
+        XxHash3_128::oneshot(contents)
+    }
 
     /// Adds the files of another run.
     pub fn include(&mut self, other: &HostFiles) {

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::{fs, io};
 
 use seedbed::host::HostFiles;
-use twox_hash::XxHash3_128;
 
 /// The placeholder that a directory has instead of a hash.
 pub(crate) const DIRECTORY: &str = HostFiles::DIRECTORY;
@@ -16,5 +15,5 @@ pub(crate) fn hash_of(path: &Path) -> io::Result<String> {
 
 /// As [`hash_of`], for the contents of a file.
 pub(crate) fn hash_of_bytes(contents: &[u8]) -> String {
-    format!("{:032x}", XxHash3_128::oneshot(contents))
+    format!("{:032x}", HostFiles::hash(contents))
 }

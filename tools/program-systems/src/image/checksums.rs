@@ -12,6 +12,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};
 
+use seedbed::host::HostFiles;
 use seedbed::host::image::ROOT;
 use twox_hash::XxHash3_128;
 use walkdir::{DirEntry, WalkDir};
@@ -55,7 +56,7 @@ fn hash_contents(directory: &Path) -> io::Result<String> {
             return Ok(String::new());
         }
         let is_executable = entry.metadata()?.mode() & 0o100 != 0;
-        let hash = XxHash3_128::oneshot(&fs::read(entry.path())?);
+        let hash = HostFiles::hash(&fs::read(entry.path())?);
         Ok(format!("file {is_executable} {hash:x}"))
     })
 }

@@ -1,45 +1,17 @@
 //! Runs the program of a node. Its standard output goes to the network, and the network to its standard input. Each
 //! incarnation is first sent `init`, and for the workload `broadcast` also `topology`.
 
-use std::borrow::Cow;
 use std::rc::Rc;
 
+use protocols::maelstrom::{Envelope, Head};
 use seedbed::net::Datagram;
 use seedbed::{codec, node, select};
 use seedbed_linux::program::{Child, Program};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
 use serde_json::{Map, Value as Json, json};
 
 use super::params::{Params, Workload};
 use super::wire::{self, INITIALIZER, SERVICES, Wire, excerpt};
 use crate::violations::report_violation;
-
-/// The fields of a message that are needed to route it. The rest only has to be valid JSON.
-#[derive(Deserialize)]
-struct Envelope<'a> {
-    #[serde(borrow)]
-    src: Cow<'a, str>,
-    #[serde(borrow)]
-    dest: Cow<'a, str>,
-    body: Head,
-    #[serde(default, rename = "id", deserialize_with = "is_present")]
-    has_id: bool,
-}
-
-fn is_present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<bool, D::Error> {
-    IgnoredAny::deserialize(field).map(|_| true)
-}
-
-/// The fields of a body that any message can have.
-#[derive(Deserialize)]
-#[serde(expecting = "an object")]
-struct Head {
-    #[serde(rename = "type", default)]
-    kind: Json,
-    #[serde(default)]
-    in_reply_to: Json,
-}
 
 struct Node {
     params: Rc<Params>,
@@ -113,7 +85,7 @@ impl Node {
     fn deliver(&mut self, child: &mut Child, datagram: Datagram) {
         let line = str::from_utf8(&datagram.payload).unwrap_or_default();
         let is_early = || {
-            let is_request = || serde_json::from_str(line).is_ok_and(|it: Envelope| it.body.in_reply_to.is_null());
+            let is_request = || Envelope::parse(line).is_ok_and(|it| it.body.in_reply_to.is_null());
             self.wire.clients.contains(&datagram.from.node)
                 || (self.params.workload == Workload::Broadcast && is_request())
         };
@@ -194,9 +166,5 @@ fn parse(line: &str) -> Result<Envelope<'_>, String> {
     if line.len() as u64 >= codec::LIMIT {
         return Err(too_long());
     }
-    // serde would also accept an array, and take its elements as the fields.
-    if !line.trim_start().starts_with('{') {
-        return Err("it does not begin with `{`".to_owned());
-    }
-    serde_json::from_str(line).map_err(|error| error.to_string())
+    Envelope::parse(line)
 }

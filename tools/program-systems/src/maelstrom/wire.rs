@@ -73,7 +73,8 @@ impl Wire {
 
     /// Receives the next message. The sending node has already checked that it is valid.
     pub(super) async fn receive(&self) -> Json {
-        serde_json::from_slice(&self.socket.recv_from().await.payload).unwrap_or_default()
+        let datagram = self.socket.recv_from().await;
+        str::from_utf8(&datagram.payload).unwrap_or_default().parse().unwrap_or_default()
     }
 }
 

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 
 use check::jepsen::Value;
+use check::padding;
 use seedbed::rand;
 
 use super::words::{is_delimiter, word_at_end, word_at_start, words_of};
@@ -111,7 +112,7 @@ impl ValueFormat {
 
     /// Returns the value with this name, including its padding.
     pub(super) fn padded(&self, name: &str) -> String {
-        name.chars().chain(padding(name).map(char::from)).take(self.len_of(name)).collect()
+        name.to_owned() + &padding::of(name, self.len_of(name) - NAME_BYTES)
     }
 
     /// The length of the value with this name. A name that no client has written counts as having no padding, which
@@ -205,8 +206,7 @@ impl ValueFormat {
         let mut spans = Vec::new();
         for (at, name) in find_names(result) {
             let len = self.len_of(name);
-            let pairs = result[at + NAME_BYTES..].bytes().zip(padding(name)).take(len - NAME_BYTES);
-            let intact = NAME_BYTES + pairs.take_while(|(found, expected)| found == expected).count();
+            let intact = NAME_BYTES + padding::intact(&result[at + NAME_BYTES..], name, len - NAME_BYTES);
             if intact != len {
                 return Err(format!("expected the {len} bytes of {name}, but found only the first {intact}"));
             }
@@ -227,17 +227,6 @@ fn draw_length(least: usize, most: usize) -> usize {
 /// Converts a name or a key to a value of the history.
 pub(super) fn text(name: &str) -> Value {
     Value::String(name.into())
-}
-
-/// The endless padding for a name. It is pseudo-random, so that no part of a value also fits another value or another
-/// offset. It has only digits, because letters could spell a word that a pattern looks for.
-fn padding(name: &str) -> impl Iterator<Item = u8> {
-    // A linear congruential generator with the multiplier of Knuth's MMIX. Its seed is the name.
-    let mut state = name.bytes().fold(0, |state: u64, byte| state << 8 | u64::from(byte));
-    std::iter::repeat_with(move || {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        b'0' + ((state >> 32) % 10) as u8
-    })
 }
 
 /// The names in a reply with their offsets. They are recognized by their shape.

@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use encoding_rs::mem::{decode_latin1, encode_latin1_lossy, str_latin1_up_to};
 use seedbed::net::TcpStream;
 use seedbed::{NodeId, net, time};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -54,11 +55,13 @@ pub(crate) async fn get_accepted(node: NodeId, port: u16, timeout: Duration) -> 
 /// The bytes of a request. A character up to U+00FF is one byte, so that a template can spell a binary protocol.
 pub(crate) fn encode(text: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len());
-    for c in text.chars() {
-        match u8::try_from(c) {
-            Ok(byte) => bytes.push(byte),
-            Err(_) => bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
-        }
+    let mut rest = text;
+    while !rest.is_empty() {
+        let (narrow, tail) = rest.split_at(str_latin1_up_to(rest));
+        let (wide, tail) = tail.split_at(tail.ceil_char_boundary(1));
+        bytes.extend_from_slice(&encode_latin1_lossy(narrow));
+        bytes.extend_from_slice(wide.as_bytes());
+        rest = tail;
     }
     bytes
 }
@@ -75,7 +78,7 @@ impl Stream {
         let mut bytes = Vec::with_capacity(READ_BYTES);
         match self.0.read_buf(&mut bytes).await {
             Ok(0) => Err("the server closed the connection".to_owned()),
-            Ok(_) => Ok(bytes.into_iter().map(char::from).collect()),
+            Ok(_) => Ok(decode_latin1(&bytes).into_owned()),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -91,4 +94,10 @@ impl Stream {
             }
         }
     }
+}
+
+#[test]
+fn only_a_character_above_one_byte_is_sent_as_utf_8() {
+    assert_eq!(encode("€a\u{0}\u{ff}Ā€é"), b"\xe2\x82\xaca\0\xff\xc4\x80\xe2\x82\xac\xe9");
+    assert_eq!(encode(""), b"");
 }
