@@ -3,8 +3,8 @@
 const HELP: &str = "\
 Seedbed must be compiled with `--cfg madsim`, but the compiler flags do not contain it.
 To install `dst`, or if you set RUSTFLAGS yourself, put this before the command: RUSTFLAGS=\"$RUSTFLAGS --cfg madsim\"
-In a crate of your own, add `rustflags = [\"--cfg\", \"madsim\"]` under `[build]` in .cargo/config.toml.
-Cargo ignores that key if RUSTFLAGS is set, or if a `[target]` table of any configuration file has `rustflags`.";
+In a crate of your own, add `rustflags = \"--cfg madsim\"` under `[target.'cfg(any(true, seedbed))']` in .cargo/config.toml.
+Cargo ignores that table if RUSTFLAGS is set, and `[build]` also if any `[target]` table has `rustflags`.";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

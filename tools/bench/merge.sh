@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures `merge` and `merge --trends` on 1,000 shards of all scenarios, which are copies of one real shard.
 #
-#   tools/bench/merge.sh target/debug/dst-examples [TIME]     TIME is that of the shard [default: one run of each scenario]
+#   tools/bench/merge.sh target/debug/dst-systems [TIME]     TIME is that of the shard [default: one run of each scenario]
 set -euo pipefail
 dst=$1
 results=$(mktemp -d)

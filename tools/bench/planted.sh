@@ -2,7 +2,7 @@
 # Searches for a sample of the planted bugs with a bare `[swarm]` and 100 seeds, and shrinks the first run that shows
 # each. It prints one line for each bug, and needs jq.
 #
-#   tools/bench/planted.sh target/debug/dst-examples [N]     takes every N-th bug, by name [default: 15]
+#   tools/bench/planted.sh target/debug/dst-systems [N]     takes every N-th bug, by name [default: 15]
 set -euo pipefail
 shopt -s inherit_errexit
 dst=$(realpath "$1")

@@ -1,6 +1,7 @@
-//! Stamps the program with its commit, so that `dst merge` can check that all shards come from one build.
+//! Stamps the program with its commit, so that `dst merge` can check that all shards come from one build, and with
+//! Cargo's settings, so that it can build the larger executables in the same way.
 //!
-//! That is the last commit that changed a source, so a commit of documentation or scenarios needs no new link. Without
+//! The commit is the last that changed a source, so a commit of documentation or scenarios needs no new link. Without
 //! git, or outside of a repository, it is `unknown`. `-dirty` is appended if a source differs from the commit. Of the
 //! scenario files, only the embedded presets count: the others have their hashes in every summary.
 
@@ -27,7 +28,7 @@ const SOURCES: [&str; 13] = [
 fn main() {
     let commit = commit();
     println!("cargo::rustc-env=DST_COMMIT={commit}");
-    println!("cargo::rustc-env=DST_TRIPLE={}", std::env::var("TARGET").expect("Cargo sets it"));
+    stamp_settings();
 
     for path in git_on_sources(&["ls-files"]).unwrap_or_default().lines() {
         rerun_if_changed(path);
@@ -43,6 +44,21 @@ fn main() {
                 rerun_if_changed(&path);
             }
         }
+    }
+}
+
+fn stamp_settings() {
+    let variable = |name: &str| std::env::var(name).expect("Cargo sets it");
+    // Cargo names only the built-in profile from which a profile inherits.
+    let profile = match (variable("PROFILE").as_str(), variable("OPT_LEVEL").as_str()) {
+        ("release", "0") => "quick",
+        ("release", _) => "release",
+        _ => "dev",
+    };
+    println!("cargo::rustc-env=DST_BUILD_PROFILE={profile}");
+    println!("cargo::rustc-env=DST_BUILD_FEATURES={}", variable("CARGO_CFG_FEATURE"));
+    if variable("TARGET") != variable("HOST") {
+        println!("cargo::rustc-env=DST_BUILD_TARGET={}", variable("TARGET"));
     }
 }
 

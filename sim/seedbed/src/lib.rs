@@ -15,13 +15,15 @@
 //! error. Set it in the file `.cargo/config.toml` of your package or workspace:
 //!
 //! ```toml
+//! [target.'cfg(any(true, seedbed))']
+//! rustflags = "--cfg madsim"
+//!
 //! [build]
-//! rustflags = ["--cfg", "madsim"]
 //! rustdocflags = ["--cfg", "madsim"]
 //! ```
 //!
-//! Cargo ignores `build.rustflags` if the environment variable `RUSTFLAGS` is set, or if a matching `[target]` table in
-//! any configuration file has `rustflags`. In that case, add the flag there instead:
+//! That condition always holds, and lets Cargo join the flag with those of your other `[target]` tables. If the
+//! environment variable `RUSTFLAGS` is set, Cargo ignores them all, so add the flag there instead:
 //!
 //! ```sh
 //! RUSTFLAGS="$RUSTFLAGS --cfg madsim" cargo test

@@ -1,5 +1,5 @@
-//! The example systems that only the `dst` of a clone or of the release archive has.
+//! The example systems besides `kv`. The installed `dst` lacks them, and that of a clone builds them on demand.
 
-/// Their names, so that an error can tell the reader of an example where to find the system.
+/// Their names, by which a `dst` without them recognises their scenarios.
 pub(crate) const OMITTED: &[&str] =
     &["primary_backup", "journal", "raft", "shardkv", "txn", "ring", "cache", "dfs", "mapreduce", "lock", "sequencer"];

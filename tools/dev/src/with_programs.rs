@@ -1,4 +1,4 @@
-//! `dst-programs`: the `dst` of this repository with programs plugged in. The plain `dst` starts it when it needs them.
+//! `dst-programs`: the `dst` of this repository with programs plugged in. The others start it when they need them.
 //!
 //! With the feature `archive`, this is the `dst` of the release archive, so that its first sweep needs no compiler.
 

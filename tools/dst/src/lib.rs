@@ -35,8 +35,8 @@
 //! 1. `.cargo/config.toml` sets the compiler flag that `seedbed` needs, and the alias that printed commands use:
 //!
 //!    ```toml
-//!    [build]
-//!    rustflags = ["--cfg", "madsim"]
+//!    [target.'cfg(any(true, seedbed))']
+//!    rustflags = "--cfg madsim"
 //!
 //!    [alias]
 //!    dst = "run --bin my-dst --"
@@ -92,12 +92,12 @@ use std::process::ExitCode;
 
 use seedbed::DynSystem;
 
-pub use base::build::set_commit;
+pub use base::build::{set_commit, set_features};
 pub use base::command_line::disable_alias;
 pub use base::exit::Exit;
+pub use catalog::omitted::{delegate_systems, set_omitted_systems};
 pub use catalog::presets::presets;
 pub use catalog::programs::delegate_programs;
-pub use catalog::registry::set_omitted_systems;
 pub use commands::console::Console;
 pub use exec::worker::watchdog::set_shortest_hang;
 

@@ -111,7 +111,7 @@ class Clone(Project):
         shutil.copytree(ROOT / "scenarios", self.project / "scenarios")
         for file in [".taplo.toml", ".tombi.toml"]:
             shutil.copy(ROOT / file, self.project)
-        run(self.project, "dst-examples", "check", "scenarios/kv/crash.toml")
+        run(self.project, "dst-systems", "check", "scenarios/kv/crash.toml")
 
     def test_a_scenario_is_checked(self):
         self.with_each_server(lambda server: self.assert_checked(server, "scenarios/kv/crash.toml", "every", "evrey"))

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use e2e::{Exit, Project, example, run};
 
-use crate::{DST, DST_PROGRAMS, book, files, root, scratch};
+use crate::{CARGO_DST, DST_PROGRAMS, book, files, root, scratch};
 
 /// What stands for something of the reader's, and an example of that.
 const PLACEHOLDERS: [(&str, &str); 7] = [
@@ -287,8 +287,8 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
 fn run_shown(directory: &Path, args: &[String], shown: &str) -> String {
     let project = match args.iter().any(|arg| arg == "scenarios/first_store") {
         true => Project::at(root().join("tools/dst/template"), example("first_store")),
-        false if args[0] == "test" => Project::at(root().join("tools/dst/tests/suite"), DST),
-        false => Project::at(directory, DST),
+        false if args[0] == "test" => Project::at(root().join("tools/dst/tests/suite"), CARGO_DST),
+        false => Project::at(directory, CARGO_DST),
     };
     // An argument may have spaces.
     let ended = run(project.command("").args(args));

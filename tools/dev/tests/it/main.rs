@@ -6,7 +6,7 @@
 //! | [`ci`] | the steps that `.ci/run` chooses |
 //! | [`clusters`] | sweeps on a real Slurm and a real Kubernetes, which `.ci/run` starts |
 //! | [`compatibility`] | the files and the outputs of release 0.1 |
-//! | [`delegation`] | `dst` passes the commands that need programs to `dst-programs` |
+//! | [`delegation`] | `cargo dst` passes the commands that need further systems or programs to a larger executable |
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`github`] | the workflows of GitHub Actions, in an emulator |
 //! | [`installed`] | the `dst` that Cargo installs: its example system, and where it came from |
@@ -70,8 +70,11 @@ use tempfile::TempDir;
 /// `dst new` writes the date of tomorrow into a scenario. Tests replace it, so that they make the same runs each day.
 const FIXED_DATE: &str = "2026-01-01";
 
-/// The `dst` of a clone.
-const DST: &str = env!("CARGO_BIN_EXE_dst-examples");
+/// What `cargo dst` runs. It lets Cargo check one of the next two for most commands, so most tests start those directly.
+const CARGO_DST: &str = env!("CARGO_BIN_EXE_dst-examples");
+
+/// The `dst` of a clone, with all example systems.
+const DST: &str = env!("CARGO_BIN_EXE_dst-systems");
 
 /// The same with programs.
 const DST_PROGRAMS: &str = env!("CARGO_BIN_EXE_dst-programs");

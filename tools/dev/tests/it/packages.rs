@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use e2e::run;
+use e2e::{Project, run};
 use serde_json::Value;
 
 use crate::in_repository;
@@ -48,3 +48,27 @@ fn a_build_without_the_flag_stops_before_it_compiles_a_library() {
     assert!(!built.status.success());
     assert_eq!(built.times_said("must be compiled with `--cfg madsim`"), 1, "{built}");
 }
+
+/// Such flags, as for another linker, would replace those of a `[build]` table.
+#[test]
+fn the_flag_of_a_clone_and_of_a_new_crate_is_joined_once_with_the_target_flags_of_the_user() {
+    let project = Project::new(env!("CARGO")).without_env("RUSTFLAGS").without_env("CARGO_ENCODED_RUSTFLAGS");
+    project.write("home/config.toml", "[target.'cfg(all())']\nrustflags = ['-Cdebuginfo=0']");
+    let clone = in_repository().read(".cargo/config.toml");
+    let template = in_repository().read("tools/dst/template/config.toml.in");
+    for (directory, configuration) in [("clone", &clone), ("clone/member", &template), ("outside", &template)] {
+        project.write(format!("{directory}/.cargo/config.toml"), configuration);
+        project.write(format!("{directory}/Cargo.toml"), "[package]\nname = 'flags'\nedition = '2024'\n[workspace]");
+        project.write(format!("{directory}/build.rs"), SAVES_FLAGS);
+        project.write(format!("{directory}/src/lib.rs"), "");
+
+        let mut build = project.command("build --offline --target-dir=target");
+        run(build.current_dir(project.path(directory)).env("CARGO_HOME", project.path("home"))).expect_success();
+        let flags = project.read(format!("{directory}/flags"));
+        assert_eq!(Vec::from_iter(flags.split('\x1f')), ["-Cdebuginfo=0", "--cfg", "madsim"], "{directory}");
+    }
+}
+
+/// A build script that writes the flags of the compiler to a file.
+const SAVES_FLAGS: &str =
+    r#"fn main() { std::fs::write("flags", std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap()).unwrap() }"#;

@@ -40,13 +40,23 @@ fn compiled(flags: &[&str]) -> BTreeSet<String> {
 
 /// The flags of `cargo tree` for the build of `dst` that can run programs.
 const WITH_PROGRAMS: [&str; 2] = ["--package=seedbed-dst", "--edges=no-dev"];
-/// The same for `cargo dst`, the first command that a user runs in a clone. It has only the native systems.
+/// The same for `cargo dst`, the first command that a user runs in a clone. It has only `kv`.
 const FIRST_COMMAND: [&str; 3] = ["--package=seedbed-dst", "--edges=no-dev", "--no-default-features"];
+/// The same for the build with all example systems.
+const WITH_SYSTEMS: [&str; 4] =
+    ["--package=seedbed-dst", "--edges=no-dev", "--no-default-features", "--features=systems"];
 
 #[test]
-fn the_first_command_compiles_no_crate_for_programs() {
+fn the_first_command_compiles_no_system_but_kv() {
     assert!(read(".cargo/config.toml").contains("dst = \"run --package seedbed-dst --no-default-features --\""));
-    let later = &compiled(&WITH_PROGRAMS) - &compiled(&FIRST_COMMAND);
+    let later = &compiled(&WITH_SYSTEMS) - &compiled(&FIRST_COMMAND);
+    let systems = later.iter().filter(|library| library.contains("/systems/"));
+    assert_eq!(systems.count(), crate::systems::all().len() - 1, "{later:?}");
+}
+
+#[test]
+fn the_example_systems_need_no_crate_for_programs() {
+    let later = &compiled(&WITH_PROGRAMS) - &compiled(&WITH_SYSTEMS);
     for name in [
         "seedbed-loader ",
         "seedbed-linux ",
@@ -65,13 +75,17 @@ fn the_first_command_compiles_no_crate_for_programs() {
 #[test]
 fn later_commands_compile_no_library_again() {
     let with_programs = compiled(&WITH_PROGRAMS);
-    assert_eq!(&compiled(&FIRST_COMMAND) - &with_programs, BTreeSet::new());
+    let with_systems = compiled(&WITH_SYSTEMS);
+    assert_eq!(&compiled(&FIRST_COMMAND) - &with_systems, BTreeSet::new());
+    assert_eq!(&with_systems - &with_programs, BTreeSet::new());
 
     let with_tests = compiled(&[]);
     assert_eq!(&with_programs - &with_tests, BTreeSet::new());
 
-    let installation = &compiled(&["--package=seedbed-cli", "--edges=no-dev"]) - &with_tests;
-    assert!(installation.iter().all(|package| package.starts_with("seedbed-cli ")), "{installation:?}");
+    let installation = compiled(&["--package=seedbed-cli", "--edges=no-dev"]);
+    assert_eq!(&compiled(&FIRST_COMMAND) - &installation, BTreeSet::new());
+    let only_installed = &installation - &with_tests;
+    assert!(only_installed.iter().all(|package| package.starts_with("seedbed-cli ")), "{only_installed:?}");
 }
 
 /// The targets of all packages of the workspace, as `cargo metadata` describes them.

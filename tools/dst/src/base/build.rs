@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{LazyLock, OnceLock};
 
+use seedbed::host::HostFiles;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
@@ -30,6 +31,20 @@ static COMMIT: OnceLock<&str> = OnceLock::new();
 /// optional, and only the first call has an effect.
 pub fn set_commit(commit: &'static str) {
     COMMIT.get_or_init(|| commit);
+}
+
+static FEATURES: OnceLock<&str> = OnceLock::new();
+
+/// Sets the Cargo features that the program was built with, separated by commas, if they may not be the default ones.
+/// `dst optimize` builds it again with the same features.
+#[doc(hidden)]
+pub fn set_features(features: &'static str) {
+    FEATURES.get_or_init(|| features);
+}
+
+/// The argument of [`set_features`].
+pub(crate) fn features() -> Option<&'static str> {
+    FEATURES.get().copied()
 }
 
 /// The identity of a build. Two programs with the same identity behave identically for the same seed.
@@ -159,15 +174,14 @@ fn hash(mut file: impl Read) -> io::Result<String> {
     let mut block = Vec::with_capacity(BLOCK);
     file.by_ref().take(HEADERS as u64).read_to_end(&mut block)?;
     if block.windows(BUILD_ID.len()).any(|bytes| bytes == BUILD_ID) {
-        return Ok(format!("{:032x}", XxHash3_128::oneshot(&block)));
+        return Ok(format!("{:032x}", HostFiles::hash(&block)));
     }
 
     let mut file = io::Cursor::new(std::mem::take(&mut block)).chain(file);
     let mut hasher = XxHash3_128::new();
-    // Each block is hashed with `oneshot`, and the streaming hasher sees only those hashes. In a debug build `oneshot`
-    // is optimised, whereas the streaming hasher is compiled into this crate and is slow.
+    // The streaming hasher is compiled into this crate and is slow, so it sees only the hash of each block.
     while file.by_ref().take(BLOCK as u64).read_to_end(&mut block)? > 0 {
-        hasher.write(&XxHash3_128::oneshot(&block).to_le_bytes());
+        hasher.write(&HostFiles::hash(&block).to_le_bytes());
         block.clear();
     }
     Ok(format!("{:032x}", hasher.finish_128()))

@@ -3,6 +3,8 @@
 //! | module | contents |
 //! |---|---|
 //! | `registry` | the systems of this `dst`, and their planted bugs |
+//! | `omitted` | the systems that this `dst` was built without |
+//! | `delegate` | passes a command to a `dst` that has those systems, or programs |
 //! | `own_crate` | the user's crate with a native system, which another `dst` has |
 //! | `settings` | the parameters of a system, and the arguments of its workloads and actions |
 //! | `presets` | the embedded scenarios that others can extend |
@@ -15,9 +17,11 @@
 //! | `spin_loops` | the loops in programs that are known to need a breakpoint |
 //! | `shard_inputs` | the copies that the shards of a sweep run on a cluster |
 
+pub(crate) mod delegate;
 pub mod executables;
 pub(crate) mod hash;
 pub(crate) mod inputs;
+pub(crate) mod omitted;
 pub(crate) mod own_crate;
 pub mod presets;
 pub(crate) mod programs;

@@ -4,11 +4,8 @@
 //! or calls [`delegate_programs`] to pass such commands to another `dst`. If it does neither, they fail with an error.
 
 use std::env;
-use std::fs::File;
 use std::io;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::Command;
 use std::sync::OnceLock;
 
 use protocols::Codecs;
@@ -16,6 +13,7 @@ use seedbed::ProgramsPlugin;
 pub(crate) use seedbed::existing_tests::NAME as TEST;
 
 use crate::base::exit::BadInput;
+use crate::catalog::delegate::Delegate;
 
 /// The name of the system that runs servers and applications.
 pub(crate) const PROGRAMS: &str = "programs";
@@ -31,14 +29,10 @@ const HOST_RUNS_PROGRAMS: bool = cfg!(all(target_os = "linux", target_arch = "x8
 /// Who runs the programs of this `dst`.
 enum Provider {
     Plugin(&'static dyn ProgramsPlugin, &'static dyn Codecs),
-    /// The executable that this function builds.
-    Delegate(fn() -> io::Result<PathBuf>),
+    Delegate(Delegate),
 }
 
 static PROVIDER: OnceLock<Provider> = OnceLock::new();
-
-/// The original standard output, if this process exists only for one command, and so may be replaced.
-static STDOUT: OnceLock<File> = OnceLock::new();
 
 /// Makes the built-in systems and their decoders known. Only the first call has an effect.
 pub(crate) fn provide(systems: &'static dyn ProgramsPlugin, codecs: &'static dyn Codecs) {
@@ -51,12 +45,7 @@ pub(crate) fn provide(systems: &'static dyn ProgramsPlugin, codecs: &'static dyn
 /// executable. The executable then replaces this process, and gets the same arguments. An error of `build` is shown to
 /// the user, and the exit code is 2.
 pub fn delegate_programs(build: fn() -> io::Result<PathBuf>) {
-    PROVIDER.get_or_init(|| Provider::Delegate(build));
-}
-
-/// Declares that a delegate may replace this process, and write to this standard output.
-pub(crate) fn allow_delegation(stdout: File) {
-    STDOUT.get_or_init(|| stdout);
+    PROVIDER.get_or_init(|| Provider::Delegate(Delegate::new(build)));
 }
 
 /// The plugin, if this executable has it.
@@ -82,9 +71,6 @@ pub(crate) fn codecs() -> Option<&'static dyn Codecs> {
 ///
 /// If programs are not available. `what` names the thing that needs them.
 pub(crate) fn require(what: &str) -> Result<&'static dyn ProgramsPlugin, BadInput> {
-    // A build that has failed is not repeated for each scenario.
-    static FAILURE: OnceLock<io::Error> = OnceLock::new();
-
     if let Some(plugin) = plugin() {
         return Ok(plugin);
     }
@@ -92,12 +78,8 @@ pub(crate) fn require(what: &str) -> Result<&'static dyn ProgramsPlugin, BadInpu
     let help = if !HOST_RUNS_PROGRAMS {
         use env::consts::{ARCH, OS};
         format!("they need x86-64 Linux with glibc, but this `dst` is for {ARCH} {OS}: use such a host or a VM")
-    } else if let Some(Provider::Delegate(build)) = PROVIDER.get()
-        && let Some(stdout) = STDOUT.get()
-    {
-        // On success, this call does not return.
-        let error = FAILURE.get_or_init(|| delegate(*build, stdout));
-        error.to_string()
+    } else if let Some(Provider::Delegate(delegate)) = PROVIDER.get() {
+        delegate.take_over().to_string()
     } else {
         "add `seedbed-programs` to Cargo.toml, and call `seedbed_tools::plug_in(&seedbed_programs::Plugin)` at the \
          start of `main`"
@@ -121,14 +103,6 @@ pub(crate) fn prefer(what: &str) -> Result<(), BadInput> {
         require(what)?;
     }
     Ok(())
-}
-
-/// Builds the other `dst`, and replaces this process by it. Returns only if that fails, like execve(2).
-fn delegate(build: fn() -> io::Result<PathBuf>, stdout: &File) -> io::Error {
-    match (build(), stdout.try_clone()) {
-        (Ok(executable), Ok(stdout)) => Command::new(executable).args(env::args_os().skip(1)).stdout(stdout).exec(),
-        (Err(error), _) | (_, Err(error)) => error,
-    }
 }
 
 #[cfg(test)]

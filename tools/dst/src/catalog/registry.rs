@@ -8,39 +8,7 @@ use seedbed::system::{Description, PlantedInfo};
 use seedbed::{DynSystem, Mutation};
 
 use crate::base::exit::BadInput;
-use crate::catalog::{own_crate, programs};
-
-/// The systems that were left out of this build, and how to get them.
-struct Omitted {
-    names: &'static [&'static str],
-    help: &'static str,
-}
-
-static OMITTED: OnceLock<Omitted> = OnceLock::new();
-
-/// Declares the systems that were omitted from this build, for example by a Cargo feature.
-///
-/// If a user asks for one of these systems, the error message includes `help`, which should explain how to build it.
-/// Calling this function is optional, and only the first call has an effect.
-pub fn set_omitted_systems(names: &'static [&'static str], help: &'static str) {
-    OMITTED.get_or_init(|| Omitted { names, help });
-}
-
-/// The systems that were left out of this build. It may still have the libraries that they share with other systems.
-pub(crate) fn omitted() -> &'static [&'static str] {
-    OMITTED.get().map_or(&[], |omitted| omitted.names)
-}
-
-/// The help for an unknown system, if it is that of the user's crate, or one that was left out of this build.
-pub(crate) fn help_for_omitted(name: &str) -> Option<String> {
-    if own_crate::name().is_some_and(|own| own == name) {
-        // In a help text, the alias itself would be replaced by the name of this program.
-        let help = "a native system is compiled into the `dst` of its own crate; to run that, put `cargo` before `dst`";
-        return Some(help.to_owned());
-    }
-    let omitted = OMITTED.get().filter(|omitted| omitted.names.contains(&name))?;
-    Some(format!("this program was built without `{name}`; {}", omitted.help))
-}
+use crate::catalog::{omitted, programs};
 
 /// All systems with their descriptions.
 pub struct Registry<'a> {
@@ -118,9 +86,14 @@ impl<'a> Registry<'a> {
         self.entries.iter().map(|entry| entry.description.name.as_str())
     }
 
+    /// The names of all systems, and of those that another `dst` runs on demand.
+    pub(crate) fn names_on_demand(&self) -> impl Iterator<Item = &str> {
+        self.names().chain(omitted::names().iter().copied().filter(|_| omitted::are_delegated()))
+    }
+
     /// The names of all systems, and of those that were [left out](omitted).
     pub(crate) fn names_with_omitted(&self) -> BTreeSet<&str> {
-        self.names().chain(omitted().iter().copied()).collect()
+        self.names().chain(omitted::names().iter().copied()).collect()
     }
 
     /// Refuses names of planted bugs that no system has.
@@ -134,7 +107,12 @@ impl<'a> Registry<'a> {
             None => self.entries.iter().try_for_each(|entry| entry.check_declared(names)),
             Some(name) => {
                 let noun = if name.starts_with(MUTATION) { "mutation" } else { "planted bug" };
-                Err(BadInput::error(format!("unknown {noun} `{name}`"), suggest_planted(name, known())))
+                let mut title = format!("unknown {noun} `{name}`");
+                // A system that was left out may have it.
+                if !omitted::names().is_empty() {
+                    title += &format!(" for {}", Vec::from_iter(self.names()).join(", "));
+                }
+                Err(BadInput::error(title, suggest_planted(name, known())))
             }
         }
     }

@@ -21,9 +21,10 @@ use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::catalog::executables::{MissingMount, SUPPORTED_HOSTS, help_to_install, missing_mount};
 use crate::catalog::inputs;
+use crate::catalog::omitted;
 use crate::catalog::presets::presets;
 use crate::catalog::programs;
-use crate::catalog::registry::{Entry, Registry, help_for_omitted};
+use crate::catalog::registry::{Entry, Registry};
 use crate::catalog::spin_loops;
 
 /// The default directory of scenarios.
@@ -205,13 +206,28 @@ fn walk(directory: &Path, scope: Scope, found: &mut BTreeSet<PathBuf>) -> Result
     Ok(())
 }
 
+/// Reads a scenario file and its bases.
+pub(crate) fn draft(path: &Path) -> Draft {
+    // Another `dst` could not read it again, so it takes over before the system is known. A failure matters only if
+    // that system turns out to be missing, and is reported then.
+    if is_pipe(path) {
+        let _ = omitted::prefer_all("this scenario");
+    }
+    Draft::load(path, presets())
+}
+
+/// Whether a file can be read only once.
+fn is_pipe(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|file| !file.is_file() && !file.is_dir())
+}
+
 /// Reads a scenario file without validating it against its system.
 ///
 /// # Errors
 ///
 /// The errors that do not depend on the system.
 pub(crate) fn read(path: &Path) -> Result<Scenario, ScenarioError> {
-    Scenario::of(&Draft::load(path, presets()))
+    Scenario::of(&draft(path))
 }
 
 /// Reads scenario files and validates each against its system.
@@ -237,7 +253,7 @@ pub(crate) fn load<'a>(paths: &[PathBuf], registry: &'a Registry<'_>) -> Result<
 ///
 /// All errors of the file.
 pub fn load_one<'a>(path: &Path, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
-    load_draft(&Draft::load(path, presets()), registry)
+    load_draft(&draft(path), registry)
 }
 
 /// Reads a scenario file as if its `[system]` table named `system`.
@@ -246,7 +262,7 @@ pub fn load_one<'a>(path: &Path, registry: &'a Registry<'_>) -> Result<Loaded<'a
 ///
 /// Everything that is wrong with it as a scenario of that system.
 pub(crate) fn load_as<'a>(path: &Path, system: &str, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
-    let draft = Draft::load(path, presets());
+    let draft = draft(path);
     let Some((_, place)) = draft.system() else { return load_draft(&draft, registry) };
     load_draft(&Draft::new(draft.source().replacing(place, &format!("{system:?}"))), registry)
 }
@@ -293,7 +309,7 @@ pub(crate) struct Examined<'a> {
 
 /// Reads a scenario file and validates it against its system.
 pub(crate) fn examine<'a>(path: &Path, registry: &'a Registry<'_>) -> Examined<'a> {
-    examine_draft(&Draft::load(path, presets()), registry, seedbed::scenario::examine)
+    examine_draft(&draft(path), registry, seedbed::scenario::examine)
 }
 
 /// Returns an error for each command of a scenario that this host cannot run. The first missing mount is reported only
@@ -345,11 +361,10 @@ fn locate(name: &str, draft: &Draft) -> Option<Range<usize>> {
     draft.system().map(|(_, place)| place)
 }
 
-/// The error for a system that this `dst` does not have. For a built-in one, another `dst` may take over instead.
+/// The error for a system that this `dst` does not have. Another `dst` may take over instead.
 fn missing_system(name: &str, draft: &Draft, registry: &Registry<'_>) -> Diagnostic {
     // The other `dst` must read the scenario again, which is impossible if it came from a pipe.
-    let is_pipe = fs::metadata(draft.source().path()).is_ok_and(|file| !file.is_file());
-    if is_pipe && registry.is_built_in(name) && programs::are_delegated() {
+    if is_pipe(draft.source().path().as_ref()) && registry.is_built_in(name) && programs::are_delegated() {
         let error = Diagnostic::error("expected a scenario for programs in a regular file, found a pipe");
         return error.label("another executable must read it again").help("write the scenario to a file");
     }
@@ -358,8 +373,11 @@ fn missing_system(name: &str, draft: &Draft, registry: &Registry<'_>) -> Diagnos
     {
         return Diagnostic::error(title).label("this system runs programs").help(help.as_str());
     }
-    let names = registry.names().chain(programs::SYSTEMS);
-    let help = help_for_omitted(name).unwrap_or_else(|| suggest(name, "systems", names));
+    if let Err(BadInput { title, help }) = omitted::prefer(name) {
+        return Diagnostic::error(title).label("this system is built on demand").help(help.as_str());
+    }
+    let names = registry.names_on_demand().chain(programs::SYSTEMS);
+    let help = omitted::help_for(name).unwrap_or_else(|| suggest(name, "systems", names));
     Diagnostic::error(format!("unknown system `{name}`")).label("no system has this name").help(help)
 }
 

@@ -42,7 +42,7 @@ use crate::base::exit::Exit;
 use crate::catalog::inputs::{changes, pinned};
 use crate::catalog::registry::Registry;
 use crate::catalog::saved::store;
-use crate::catalog::{inputs, programs};
+use crate::catalog::{delegate, inputs, omitted, programs};
 use crate::exec::worker::{Workers, process, serve};
 use console::Console;
 
@@ -203,7 +203,7 @@ pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
 fn open_terminal() -> Result<Console> {
     let console = Console::terminal()?;
     store::enable()?;
-    programs::allow_delegation(console.raw_stdout()?);
+    delegate::allow(console.raw_stdout()?);
     Ok(console)
 }
 
@@ -271,6 +271,7 @@ fn dispatch(matches: &ArgMatches, systems: &[Box<dyn DynSystem>], console: &Cons
         Command::Schema => schema::run(&registry, console),
         Command::Completions(args) => {
             programs::prefer("the completion script")?;
+            omitted::prefer_all("the completion script")?;
             completions::run(&args, &definition(), &registry, console)
         }
         Command::Man(args) => {

@@ -14,8 +14,8 @@ use serde_json::Value;
 use crate::base::command_line::DST;
 use crate::base::exit::Exit;
 use crate::base::files;
-use crate::catalog::programs;
 use crate::catalog::registry::Registry;
+use crate::catalog::{omitted, programs};
 use crate::commands::console::Console;
 
 /// The end of the help.
@@ -40,6 +40,7 @@ const FILE: &str = "target/scenario-schema.json";
 /// If the output cannot be written.
 pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     programs::prefer("the schema")?;
+    omitted::prefer_all("the schema")?;
     console.data(&text(registry)?)?;
     Ok(Exit::Passed)
 }
@@ -48,9 +49,9 @@ pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
 pub(crate) fn refresh(registry: &Registry<'_>, console: &Console) {
     let is_configured =
         CONFIGURATIONS.iter().any(|file| fs::read_to_string(file).is_ok_and(|text| text.contains(FILE)));
-    // An installed `dst` lacks the systems of the project, and would remove them from the schema.
-    let is_installed = !DST.is_alias();
-    if !is_configured || is_installed || is_newer_than_executable(FILE).unwrap_or(false) {
+    // An installed `dst` lacks the systems of the project, and a delegating one some. They would be lost from the schema.
+    let lacks_systems = !DST.is_alias() || omitted::are_delegated();
+    if !is_configured || lacks_systems || is_newer_than_executable(FILE).unwrap_or(false) {
         return;
     }
 

@@ -17,9 +17,9 @@ use super::seeds::{self, FirstTier};
 use crate::base::build::Build;
 use crate::base::seeds::SeedSet;
 use crate::catalog::executables::Built;
-use crate::catalog::programs::TEST;
+use crate::catalog::programs::{self, TEST};
 use crate::catalog::saved::name;
-use crate::catalog::scenarios;
+use crate::catalog::{omitted, scenarios};
 use crate::exec::batch::Batch;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::sample::Sample;
@@ -236,6 +236,23 @@ impl Definition {
             request,
             scenarios: subjects.iter().map(Swept::new).collect(),
         }
+    }
+
+    /// Passes the command to another `dst`, if the sweep may belong to that one.
+    ///
+    /// # Errors
+    ///
+    /// If that executable cannot be built or started.
+    pub(crate) fn prefer_its_executable(&self) -> Result<()> {
+        if !self.executables.is_empty() {
+            programs::prefer("this sweep")?;
+        }
+        // With uncommitted changes, an executable with further systems counts as another build.
+        let is_of_other_executable = self.build.difference(&Build::this()).is_some();
+        if is_of_other_executable && self.build.commit == Build::this().commit {
+            omitted::prefer_all("this sweep")?;
+        }
+        Ok(self.scenarios.iter().try_for_each(|swept| omitted::prefer(&swept.system))?)
     }
 
     /// Lets each test suite of an application end after the first tier of its points, unless the user has chosen the

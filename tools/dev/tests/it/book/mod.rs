@@ -9,6 +9,7 @@
 //! | `toml`, `c` | The block is written to the file that its first line names, for later commands. |
 //! | `console installed`, `go installed` and so on | The same, with the installed `dst` in an empty directory. |
 //! | `console real` | Like `console`, in a copy of the clone in which Cargo builds the real back end. |
+//! | `console timed` | The sweep lasts a fixed time, so it runs with one seed instead, and its figures may differ. |
 //! | `rust`, `yaml` | The block must be an excerpt of a file: see [`source_of_excerpt`]. |
 //! | `sh` | The command is too slow as shown, so [`crate::examples`] runs it with fewer seeds. |
 //! | `text` | The block is a diagram, and is not checked. |
@@ -25,9 +26,11 @@ mod shell;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use e2e::{Exit, Project};
+
 use self::shell::{Shell, assert_shows};
 use crate::one_build::{built_clone, target_directory};
-use crate::{files, root, scratch};
+use crate::{CARGO_DST, files, root, scratch};
 
 const BOOK: &str = "tools/book";
 
@@ -87,6 +90,20 @@ fn check_each(pages: impl IntoIterator<Item = PathBuf>, check: fn(&Path) -> usiz
 #[test]
 fn the_blocks_of_the_readme_are_real() {
     assert_eq!(check_page(&fs::read_to_string(root().join(README)).unwrap()), 2);
+}
+
+#[test]
+#[ignore = "slow: .ci/run slow"]
+fn the_table_of_the_readme_has_the_real_rows_and_columns() {
+    let text = fs::read_to_string(root().join(README)).unwrap();
+    let (_, body) = blocks(&text).find(|(kind, _)| *kind == "console timed").unwrap();
+    let (command, shown) = steps(body).next().unwrap();
+    let line = command.strip_prefix("cargo dst ").unwrap();
+    let swept = Project::at(root(), CARGO_DST).dst(&format!("{line} --seeds 1")).expect(Exit::Passed);
+    assert_shows(command, &swept.out, shown, |line| {
+        let words = line.split_whitespace().map(|word| if word.contains(char::is_numeric) { "0" } else { word });
+        Vec::from_iter(words).join(" ")
+    });
 }
 
 /// The variable `DST_PAGE` selects the pages whose paths contain its value.
@@ -291,7 +308,7 @@ fn check_page(text: &str) -> usize {
                 let real = fs::read_to_string(root().join(file)).unwrap();
                 assert_shows(file, &real, body, |line| line.trim().to_owned());
             }
-            ("sh" | "console real" | "text", _) => {}
+            ("sh" | "console real" | "console timed" | "text", _) => {}
             (kind, _) => panic!("no test for a block of the kind `{kind}`"),
         }
     }

@@ -13,7 +13,7 @@ use regex_lite::Regex;
 use tempfile::TempDir;
 
 use super::{APPS, GDB, INSTALLED, LARGE, blocks, steps, write_file};
-use crate::{DST, FIXED_DATE, files, root};
+use crate::{CARGO_DST, FIXED_DATE, files, root};
 
 /// The exit code of `cargo test` after a failure.
 const CARGO_TEST_FAILED: i32 = 101;
@@ -51,7 +51,7 @@ impl Shell {
 
     /// A shell in which `cargo dst` and `target/debug/dst-examples` start the program of this package.
     pub(super) fn in_a_clone(directory: &Path) -> Shell {
-        Shell::new(directory, alias_for(DST.as_ref()))
+        Shell::new(directory, alias_for(CARGO_DST.as_ref()))
     }
 
     /// Runs the commands and writes the files of a page's `installed` blocks. Returns the number of commands.
@@ -127,7 +127,7 @@ impl Shell {
 
         let mut shell = Command::new("sh");
         // The argument after the script becomes its `$0`, which has replaced `target/debug/dst-examples` above.
-        shell.args(["-c", &script, DST]);
+        shell.args(["-c", &script, CARGO_DST]);
         shell.env("DST_STORE", e2e::store()).current_dir(&self.directory).output().unwrap()
     }
 

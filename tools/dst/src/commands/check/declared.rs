@@ -9,8 +9,8 @@ use seedbed::scenario::{Diagnostic, ScenarioError, Source, suggest};
 use seedbed::system::PlantedInfo;
 
 use crate::base::command_line::DST;
-use crate::catalog::registry::{self, Entry, Registry};
-use crate::catalog::scenarios;
+use crate::catalog::registry::{Entry, Registry};
+use crate::catalog::{omitted, scenarios};
 
 /// The errors of each system that has any.
 pub(crate) fn errors(registry: &Registry<'_>) -> Vec<ScenarioError> {
@@ -22,7 +22,7 @@ pub(crate) fn errors(registry: &Registry<'_>) -> Vec<ScenarioError> {
 /// A crate is skipped if none of its sites is declared, because its systems then belong to another program.
 fn of_sites(registry: &Registry<'_>) -> Option<ScenarioError> {
     // A system that was left out may declare the other bugs of a shared library.
-    if !registry::omitted().is_empty() {
+    if !omitted::names().is_empty() {
         return None;
     }
     let declared = registry.entries().iter().flat_map(|entry| &entry.description.planted);

@@ -25,9 +25,9 @@ use serde::Serialize;
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::seeds::SeedSet;
-use crate::catalog::executables;
 use crate::catalog::registry::Registry;
 use crate::catalog::scenarios::{self, Loaded};
+use crate::catalog::{executables, omitted};
 use crate::commands::console::Console;
 use crate::exec::worker::task::{self, Task};
 use partitions::{Partitions, Place};
@@ -107,8 +107,9 @@ pub(crate) struct Stats {
 /// If the scenario does not fit both systems, or a run cannot be made.
 pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let own = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
+    omitted::prefer(&args.with)?;
     if registry.get(&args.with).is_none() {
-        let known = seedbed::scenario::suggest(&args.with, "systems", registry.names());
+        let known = seedbed::scenario::suggest(&args.with, "systems", registry.names_on_demand());
         return Err(BadInput::error(format!("unknown system `{}`", args.with), known));
     }
     if own.entry.description.name == args.with {

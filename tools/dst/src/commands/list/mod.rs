@@ -13,9 +13,9 @@ use serde::Serialize;
 use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::text;
-use crate::catalog::programs;
-use crate::catalog::registry::{Entry, Registry, help_for_omitted};
+use crate::catalog::registry::{Entry, Registry};
 use crate::catalog::scenarios::{self, Scope};
+use crate::catalog::{omitted, programs};
 use crate::commands::console::Console;
 use crate::commands::error;
 use system::System;
@@ -87,12 +87,13 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
     let mut named = Vec::new();
     let mut paths = Vec::new();
     for name in &args.names {
+        omitted::prefer(name)?;
         if registry.is_built_in(name) {
             programs::require(&format!("the system `{name}`"))?;
         }
         match all.iter().find(|entry| entry.description.name == *name) {
             Some(entry) => named.push(*entry),
-            None => paths.push(as_path(name, &all)?),
+            None => paths.push(as_path(name, registry)?),
         }
     }
 
@@ -100,6 +101,10 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
     // Only the JSON has the packages of a scenario, which its system declares.
     if args.json && scenarios.iter().any(|line| registry.is_built_in(&line.system)) {
         programs::prefer("this list")?;
+    }
+    // The overview has all systems, and so has the JSON unless some are named.
+    if args.names.is_empty() || (args.json && named.is_empty()) {
+        omitted::prefer_all("this list")?;
     }
     if paths.is_empty() && !named.is_empty() {
         scenarios.retain(|line| args.names.contains(&line.system));
@@ -135,12 +140,12 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
 }
 
 /// Takes an argument that names no system as a path. A single word that does not exist was probably meant as a system.
-fn as_path(name: &str, systems: &[&Entry<'_>]) -> Result<PathBuf> {
+fn as_path(name: &str, registry: &Registry<'_>) -> Result<PathBuf> {
     if name.contains(['/', '.']) || Path::new(name).exists() {
         return Ok(name.into());
     }
-    let known = systems.iter().map(|entry| entry.description.name.as_str());
-    let help = help_for_omitted(name).unwrap_or_else(|| suggest(name, "systems", known));
+    let known = registry.names_on_demand().chain(registry.built_in().map(|entry| entry.description.name.as_str()));
+    let help = omitted::help_for(name).unwrap_or_else(|| suggest(name, "systems", known));
     Err(BadInput::error(format!("unknown system `{name}`"), help))
 }
 

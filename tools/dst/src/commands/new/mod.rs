@@ -20,8 +20,8 @@ use crate::base::output::{self, Destination, Kind};
 use crate::base::{files, text};
 use crate::catalog::presets::{self, presets};
 use crate::catalog::programs::{self, MAELSTROM, PROGRAMS};
-use crate::catalog::registry::{Entry, Registry, help_for_omitted};
-use crate::catalog::scenarios;
+use crate::catalog::registry::{Entry, Registry};
+use crate::catalog::{omitted, scenarios};
 use crate::commands::console::Console;
 use crate::commands::import::{Import, ServerArgs, SuiteArgs};
 use crate::commands::kind;
@@ -159,6 +159,7 @@ enum Template<'a> {
 
 /// Interprets the argument SYSTEM. A native system takes precedence over a preset of the same name.
 fn find_template<'a>(system: &str, registry: &'a Registry<'_>) -> Result<Template<'a>> {
+    omitted::prefer(system)?;
     if let Some(entry) = registry.get(system) {
         Ok(Template::Native(entry))
     } else if presets().names().any(|name| name == system) {
@@ -171,8 +172,8 @@ fn find_template<'a>(system: &str, registry: &'a Registry<'_>) -> Result<Templat
         let help = format!("`{DST} maelstrom --output FILE` generates a scenario from Maelstrom's options");
         Err(BadInput::error("the system `maelstrom` has no scenario template", help))
     } else {
-        let known = registry.names().chain([PROGRAMS]).chain(presets().names().map(|name| name as &str));
-        let help = help_for_omitted(system).unwrap_or_else(|| suggest(system, "systems and presets", known));
+        let known = registry.names_on_demand().chain([PROGRAMS]).chain(presets().names().map(|name| name as &str));
+        let help = omitted::help_for(system).unwrap_or_else(|| suggest(system, "systems and presets", known));
         Err(BadInput::error(format!("unknown system `{system}`"), help))
     }
 }

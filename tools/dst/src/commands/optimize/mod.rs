@@ -13,7 +13,7 @@ use self::build::GuidedBuild;
 use crate::base::command_line::DST;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::text;
-use crate::catalog::programs;
+use crate::catalog::omitted;
 use crate::catalog::registry::Registry;
 use crate::catalog::scenarios::{self, Scope};
 use crate::commands::console::Console;
@@ -54,6 +54,7 @@ pub(crate) fn run(args: &OptimizeArgs, registry: &Registry<'_>, console: &Consol
         && let Ok(package) = env::var("CARGO_PKG_NAME")
     {
         scenarios::load(&paths, registry)?;
+        omitted::prefer_all("the optimized build")?;
         selection = this_executable(&package)?;
     }
 
@@ -76,8 +77,9 @@ fn this_executable(package: &str) -> Result<Vec<String>> {
     let path = env::current_exe().context("cannot find this executable")?;
     let name = path.file_name().unwrap_or_default().display();
     let mut selection = vec![format!("--package={package}"), format!("--bin={name}")];
-    // A `dst` that leaves programs to another one gets them only as a default feature, which it does not use.
-    selection.extend(programs::are_delegated().then(|| "--no-default-features".to_owned()));
+    if let Some(features) = crate::base::build::features() {
+        selection.extend(["--no-default-features".to_owned(), format!("--features={features}")]);
+    }
     Ok(selection)
 }
 

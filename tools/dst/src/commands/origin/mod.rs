@@ -84,9 +84,8 @@ impl<'a> Origin<'a> {
     }
 
     fn load(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<Origin<'a>> {
-        registry.check_planted(&args.planted.names)?;
         let path = file_to_load(&args.scenario)?;
-        let today = Draft::load(&path, presets());
+        let today = scenarios::draft(&path);
         let stored = find_in_store(args, &path, &today, console)?;
         let bundle = if stored.is_none() { enclosing_bundle(&path) } else { None };
         if let Some(bundle) = &bundle {
@@ -116,6 +115,7 @@ impl<'a> Origin<'a> {
             _ => &today,
         };
         let loaded = scenarios::load_draft(draft, registry).map_err(BadScenarios::from)?;
+        registry.check_planted(&args.planted.names)?;
         let (seed, planted) = seed_and_planted(args, &loaded)?;
         executables::prepare([loaded.entry.system], console)?;
 

@@ -10,7 +10,6 @@ use super::code_coverage::CoverageFlag;
 use super::output::{BundleFlags, Output};
 use super::trends;
 use crate::base::exit::{BadInput, Exit};
-use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags;
@@ -82,10 +81,7 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
     }
     args.reports.of(registry, console, args.coverage.lcov(), |files| {
         let directory = find::one(&args.directory, args.label.as_deref())?;
-        // A sweep of programs belongs to the executable that has them.
-        if !directory.definition.executables.is_empty() {
-            programs::prefer("this sweep")?;
-        }
+        directory.definition.prefer_its_executable()?;
         if args.coverage.is_given() && !directory.definition.request.measures_code {
             let title = format!("the sweep {} did not measure code coverage", directory.quoted());
             return Err(BadInput::error(title, "run its shards again with --coverage"));

@@ -9,7 +9,6 @@ use clap::Args;
 use super::output::Output;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output::prepare_directory;
-use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::error;
@@ -116,10 +115,7 @@ fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Cons
     args.reports.of(registry, console, None, |files| {
         let output = Output { console, json: args.reports.json, files, bundles: None };
         let directory = SweepDirectory::open(&args.directory)?;
-        // A sweep of programs belongs to the executable that has them.
-        if !directory.definition.executables.is_empty() {
-            programs::prefer("this sweep")?;
-        }
+        directory.definition.prefer_its_executable()?;
         // The task of a cluster must not end with bad input here, since its retry may find the directory writable.
         if args.index.is_none() {
             prepare_directory(&directory.path)?;

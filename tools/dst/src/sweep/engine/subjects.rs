@@ -45,9 +45,10 @@ pub(super) fn named<'a>(
     observer: &dyn Observer,
 ) -> Result<Vec<RunSubject<'a>>> {
     let Request { planted, canaries, .. } = request;
+    // The scenarios come first, because they may pass the command to a `dst` with further systems.
+    let mut subjects = load(&scenarios::find(paths, Scope::Ordinary)?, request, registry)?;
     registry.check_planted(planted)?;
     registry.check_planted(canaries)?;
-    let mut subjects = load(&scenarios::find(paths, Scope::Ordinary)?, request, registry)?;
     let ordinary = subjects.iter().map(|subject| &subject.loaded).filter(|loaded| loaded.saved_run().is_none());
     warn(ordinary.clone(), observer);
     if request.seeds.is_some() && ordinary.clone().next().is_none() {

@@ -14,7 +14,6 @@ use crate::base::command_line::{CommandLine, DST};
 use crate::base::exit::BadInput;
 use crate::base::lines::Lines;
 use crate::base::text;
-use crate::catalog::programs;
 
 /// An error names at most this many sweeps.
 const LISTED: usize = 5;
@@ -84,10 +83,7 @@ pub(crate) fn one(named: &Path, label: Option<&str>) -> Result<SweepDirectory> {
     match ours.len() {
         0 => {
             let latest = &others[others.len() - 1];
-            // With uncommitted changes, the executable that has the programs counts as another build.
-            if !latest.definition.executables.is_empty() {
-                programs::prefer("this sweep")?;
-            }
+            latest.definition.prefer_its_executable()?;
             let difference = build_difference(&build, &commit, latest);
             Err(ask_to_choose(format!("expected a sweep of this build{place}, found others: {difference}"), &others))
         }

@@ -20,6 +20,7 @@ use crate::base::exit::Exit;
 use crate::base::lines::Lines;
 use crate::base::text::{count, grouped, quoted};
 use crate::catalog::registry::Registry;
+use crate::catalog::{omitted, scenarios};
 use crate::report::{checked, table, unmatched};
 use crate::sweep::summary::{ScenarioRow, Summary};
 
@@ -149,10 +150,28 @@ struct PlantedSearch<'a> {
     bug: &'a str,
 }
 
-/// Suggests a command that finds a planted bug, the one that needs the fewest seeds. This is done only after a sweep of
-/// several systems has passed, which is usually a user's first sweep.
+/// What to try after one of a user's first sweeps has passed: a sweep of all systems, and after that a planted bug.
 fn next_step(summary: &Summary, registry: &Registry<'_>) -> Option<Lines> {
-    if summary.systems.len() < 2 || summary.verdict().exit() != Exit::Passed {
+    if summary.verdict().exit() != Exit::Passed {
+        return None;
+    }
+    sweep_of_all_systems(summary, registry).or_else(|| search_for_planted_bug(summary, registry))
+}
+
+/// Suggests the systems that are built on demand, unless the user is working on a single scenario.
+fn sweep_of_all_systems(summary: &Summary, registry: &Registry<'_>) -> Option<Lines> {
+    let are_here = omitted::are_delegated() && omitted::names().iter().all(|name| scenarios::has_directory(name));
+    if !are_here || summary.scenarios.len() < 2 {
+        return None;
+    }
+    let systems = registry.names_on_demand().count();
+    let text = format!("To build all {systems} systems, and sweep them for one minute:\n  ");
+    Some(Lines::from(text) + Lines::command(format!("{DST} sweep")) + "\n")
+}
+
+/// After a sweep of several systems, suggests a command that finds a planted bug, the one that needs the fewest seeds.
+fn search_for_planted_bug(summary: &Summary, registry: &Registry<'_>) -> Option<Lines> {
+    if summary.systems.len() < 2 {
         return None;
     }
     let mut searches = Vec::new();
