@@ -180,6 +180,7 @@ impl Tree<'_> {
         // Programs see these times, so a run would otherwise depend on when its image was unpacked.
         for (path, entry) in &self.entries {
             let time = FileTime::from_unix_time(entry.modified.cast_signed(), 0);
+            #[allow(deprecated, reason = "its successor in std is newer than the oldest Rust that we support")]
             filetime::set_symlink_file_times(root.join(path), time, time)?;
         }
         Ok(())
