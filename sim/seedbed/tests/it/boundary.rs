@@ -619,7 +619,8 @@ fn request_report_when_stuck() {
         loop {
             std::thread::sleep(Duration::from_millis(50));
             if IS_STUCK.load(Ordering::Relaxed) {
-                let _ = Command::new("kill").args(["-USR2", &std::process::id().to_string()]).status();
+                // A small installation has `kill` only in its shell.
+                Command::new("sh").args(["-c", "kill -USR2 $PPID"]).status().unwrap();
             }
         }
     });

@@ -93,7 +93,7 @@ fn the_dynamic_linker_resolves_the_links_of_a_mount_on_the_node() {
     let absolute = format!("->{}/outside.so", host.path().display());
     create_files(host.path(), &[("app/of-host.so", &absolute), ("app/of-node.so", "->/app/inside.so")]);
     let source = r#"__attribute__((constructor)) void say() { write(1, "loaded\n", 7); }"#;
-    let library = compile(&host.path().join("outside.so"), source, &["-shared", "-fPIC"]);
+    let library = compile(&host.path().join("outside.so"), source, &["-include", "unistd.h", "-shared", "-fPIC"]);
     fs::copy(library, host.path().join("app/inside.so")).unwrap();
 
     let preloading = |path: &str| lines(&shell(":").env("LD_PRELOAD", path).mount(host.path().join("app"), "/app"));
@@ -200,7 +200,11 @@ fn a_command_of_a_virtual_environment_keeps_its_path_and_sees_its_python() {
     // This stand-in for Python prints its own path, and 0 if it sees both the environment and the base installation.
     let source = r#"int main(int count, char **words) {
         printf("%s %d\n", words[0], access(TOP "/venv/pyvenv.cfg", 0) + access(TOP "/base/lib/os.py", 0)); }"#;
-    compile(&top.join("base/bin/python3"), source, &["-include", "stdio.h", &format!("-DTOP={top:?}")]);
+    compile(
+        &top.join("base/bin/python3"),
+        source,
+        &["-include", "stdio.h", "-include", "unistd.h", &format!("-DTOP={top:?}")],
+    );
 
     for command in ["venv/bin/python", "venv/bin/tool"] {
         let executable = Executable::installed(top.join(command)).named(command);
