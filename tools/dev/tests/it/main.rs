@@ -70,7 +70,7 @@ use tempfile::TempDir;
 /// `dst new` writes the date of tomorrow into a scenario. Tests replace it, so that they make the same runs each day.
 const FIXED_DATE: &str = "2026-01-01";
 
-/// What `cargo dst` runs. It lets Cargo check one of the next two for most commands, so most tests start those directly.
+/// What `cargo dst` runs. It often asks Cargo for one of the next two, so most tests start those directly.
 const CARGO_DST: &str = env!("CARGO_BIN_EXE_dst-examples");
 
 /// The `dst` of a clone, with all example systems.

@@ -49,7 +49,7 @@ pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
 pub(crate) fn refresh(registry: &Registry<'_>, console: &Console) {
     let is_configured =
         CONFIGURATIONS.iter().any(|file| fs::read_to_string(file).is_ok_and(|text| text.contains(FILE)));
-    // An installed `dst` lacks the systems of the project, and a delegating one some. They would be lost from the schema.
+    // An installed or a delegating `dst` lacks systems of the project, and would remove them from the schema.
     let lacks_systems = !DST.is_alias() || omitted::are_delegated();
     if !is_configured || lacks_systems || is_newer_than_executable(FILE).unwrap_or(false) {
         return;
