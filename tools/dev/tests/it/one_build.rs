@@ -64,7 +64,7 @@ fn the_installation_compiles_only_its_executable_and_breaks_no_other_dst() {
     assert!(compiled.iter().all(|name| name == "dst"), "{compiled:?}");
     assert_eq!(system_names(installed.dst("list --json").expect(Exit::Passed).last())[..2], ["kv", "programs"]);
 
-    // The executable that `cargo dst` runs still has all example systems.
+    // The executable of the clone still has all example systems.
     let listing = Project::at(clone.directory(), DST).dst("list --json").expect(Exit::Passed).last();
     assert!(system_names(listing).contains(&"raft".to_owned()));
 
